@@ -159,6 +159,7 @@ LETTERS = {
     "v": "add or remove a quorum device",
     "w": "continue without a node",
     "x": "remove or discard",
+    "z": "acknowledge the faults that are over",
     "A": "replace the authkey",
     "B": "build on the selected node",
     "C": "clean up failures",

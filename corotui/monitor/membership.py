@@ -507,6 +507,8 @@ def vote_findings(views: Sequence[NodeView], main: Partition | None, expected_ri
     has_single_votes = expected_ring.total_votes == len(expected_ring.nodes) + expected_ring.device_votes
     odd = [view for view in views if has_single_votes and view.votes not in (None, 1)]
     culprits = "".join(f" {view.name} has {view.votes} votes instead of 1." for view in odd[:3])
+    if odd[3:]:
+        culprits += f" The votes also differ on {format_list([view.name for view in odd[3:]], most=4)}."
     return [
         Finding(
             Severity.ERROR,

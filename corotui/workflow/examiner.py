@@ -38,6 +38,7 @@ from corotui.ssh.fanout import Shells
 from corotui.ssh.shell import Shell
 from corotui.stack.logs.gap_text import gap_text
 from corotui.stack.pacemaker.cib import Cib
+from corotui.workflow.acknowledgements import read_acknowledgement
 from corotui.workflow.declarations import forget_declarations, read_declarations
 from corotui.workflow.failed_fixes import forget_solved, read_failed_fixes
 from corotui.workflow.log_search import LOG_TIMEOUT, LogSearch
@@ -175,6 +176,7 @@ class Examiner(Operations):
             query_qnetd=self._query_qnetd,
             read_history=partial(replication_history, self.directory),
             declared=read_declarations(self.directory),
+            acknowledged=read_acknowledgement(self.directory),
             stored=await asyncio.to_thread(recent_past, self.directory, RECENT),
             early=show_early,
             on_evidence=on_result,

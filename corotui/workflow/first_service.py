@@ -6,6 +6,7 @@ from itertools import islice
 from corotui.cluster.finding import Severity
 from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.pacemaker_checks.codes import UNFENCEABLE
+from corotui.monitor.services.age import stale_services_time
 from corotui.stack.facts.model import IpAddress
 from corotui.stack.facts.subnets import subnets_of
 from corotui.stack.pacemaker.floating_address import ADDRESS_AGENT
@@ -47,6 +48,8 @@ def service_stage(state: WorkflowState, now: float) -> ServiceStage | None:
     pacemaker = _pacemaker(state)
     if pacemaker is None or not _is_calm(state):
         return None
+    if state.ring is not None and stale_services_time(state.ring, now) is not None:
+        return None  # services may have been added since
     if first_address(state, now):
         return _address_stage(state, now)
     if pacemaker.service_resources:

@@ -17,6 +17,7 @@ from corotui.engine.record.recorder import close_ended_elsewhere
 from corotui.engine.record.unfinished import UnfinishedWatch
 from corotui.errors import CorotuiError, WorkError
 from corotui.memory import release_memory
+from corotui.monitor.acknowledgement import without_acknowledged
 from corotui.monitor.bug_log import BugLog
 from corotui.monitor.changes.record import newest_record
 from corotui.monitor.events.kinds import EventSource
@@ -42,6 +43,7 @@ from corotui.stack.pacemaker.cib_history import OperationResult
 from corotui.stack.pacemaker.inspection import fetch_errors, inspect_pacemaker
 from corotui.stack.pacemaker.resource_config import AgentAction
 from corotui.stack.pacemaker.scheduler_output import Inspection
+from corotui.workflow.acknowledgements import read_acknowledgement
 from corotui.workflow.additions import AdditionWatch
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.log_events import MAX_RING_EVENTS, SHOWN_PERIOD, LiveLogEvents, LogEventReader
@@ -167,7 +169,7 @@ class WatchedRing(Operations):
                 if not (isinstance(change, Ring) and runs_only_default_conf(change.nodes)):
                     record_change(change)  # the history begins with the cluster
                 if isinstance(change, Ring):
-                    change = probes.added_to(change)
+                    change = without_acknowledged(probes.added_to(change), read_acknowledgement(self.directory))
                     with suppress(CorotuiError):  # a journal that cannot be read must not end the monitoring
                         change = unfinished.added_to(change)
                         if record and self.state.interrupted and change.change is None:

@@ -11,6 +11,7 @@ from corotui.directory.approvals import is_approved
 from corotui.directory.directory import Directory
 from corotui.engine.record.unfinished import with_unfinished
 from corotui.monitor import query as ring_query
+from corotui.monitor.acknowledgement import without_acknowledged
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.pacemaker_checks.findings import with_pacemaker
 from corotui.monitor.pacemaker_checks.two_node import missing_fencer
@@ -21,6 +22,7 @@ from corotui.monitor.stability.assessment import read_ring_logs, stability_of
 from corotui.monitor.stability.model import RingPast
 from corotui.ssh.batch import QueryBatch
 from corotui.stack.pacemaker.redundancy import with_redundancy
+from corotui.workflow.acknowledgements import read_acknowledgement
 from corotui.workflow.missed_changes import missed_change_findings, with_outside_changes
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
@@ -68,6 +70,7 @@ class StatusQuery(Operations):
             ring = with_outside_changes(ring, self.directory, self.state.cluster.nodes, self.state.conf)
             notes = [*missed_change_findings(self.directory), *missing_fencer(ring)]
             ring = replace(ring, findings=by_severity([*ring.findings, *notes]))
+            ring = without_acknowledged(ring, read_acknowledgement(self.directory))
             return with_unfinished(ring, self.directory)
 
     async def _with_clients(self, ring: Ring, shell: OpenShell, *, has_probes: bool) -> Ring:

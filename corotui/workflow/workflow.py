@@ -21,6 +21,7 @@ lazy from corotui.directory.directory import Directory
 lazy from corotui.engine.record.interrupted import Kinds
 lazy from corotui.ssh.fanout import Shells
 lazy from corotui.ssh.prompts import Prompter
+lazy from corotui.workflow.acknowledgements import Acknowledgements
 lazy from corotui.workflow.actions import Actions
 lazy from corotui.workflow.builds import Builds
 lazy from corotui.workflow.command_approvals import CommandApprovals
@@ -79,6 +80,11 @@ class Workflow(StateStore):
     def ring(self) -> WatchedRing:
         """Monitors the cluster."""
         return WatchedRing(self, self.directory, self.shells, self.local)
+
+    @cached_property
+    def acknowledgements(self) -> Acknowledgements:
+        """Acknowledges the faults that are over."""
+        return Acknowledgements(self, self.directory)
 
     @cached_property
     def approvals(self) -> CommandApprovals:

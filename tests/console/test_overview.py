@@ -15,7 +15,6 @@ from corotui.console.keymap.reader import read_keymap
 from corotui.console.render.grid import FENCE_DEVICES, GridItem, render_cell
 from corotui.console.render.header import known_fencing, render_header
 from corotui.console.render.layout import RenderContext
-from corotui.console.render.overview import stale_services_time
 from corotui.diagnosis.doctor.advise.health import with_outages
 from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
 from corotui.diagnosis.review.model import TrialStatus
@@ -27,6 +26,7 @@ from corotui.monitor.overview.client_impact import describe_impact
 from corotui.monitor.overview.grid import GridCell, InstanceState
 from corotui.monitor.overview.model import make_overview
 from corotui.monitor.pacemaker_checks.findings import with_pacemaker
+from corotui.monitor.services.age import stale_services_time
 from corotui.monitor.services.coverage import describe_disabled_addresses
 from corotui.monitor.stability.model import Disturbance, DisturbanceKind, KnownCause
 from corotui.stack.pacemaker.cib import FenceDevice

@@ -103,3 +103,7 @@ def test_other_text_than_an_address_is_rejected_also_in_a_record(text):
 @pytest.mark.parametrize("request_", [TrialRequest(), AddressRequest.of(" FD00:0::50 ")])
 def test_request_survives_the_journal(request_):
     assert read_record(ActionRecord(request_).to_json()) == ActionRecord(request_)
+
+
+def test_old_list_of_services_offers_no_step():
+    assert service_stage(with_services(cib=TRIAL, fences=False), NOW + 60) is None

@@ -77,5 +77,5 @@ def _other_settings(node: NodePlan, conf: bytes, now: NodeSnapshot) -> Leftover 
         running = parse_int(now.cmap.get(_VERSION)) or 0
         parts.append(f"config_version {running} instead of {config_version(parse(conf)) or 0}")
     if settings:
-        parts.append(f"other values for {format_list(settings[:_MAX_SETTINGS])}")
+        parts.append(f"other values for {format_list(settings, most=_MAX_SETTINGS)}")
     return Leftover(LeftoverKind.SETTINGS, f"corosync is running with {', and with '.join(parts)}")

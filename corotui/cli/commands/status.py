@@ -18,6 +18,7 @@ from corotui.monitor.services.coverage import describe_disabled_addresses
 from corotui.monitor.stability.model import RECENT
 from corotui.workflow.workflow import Workflow
 lazy from corotui.cli.command_approval import approve_commands
+lazy from corotui.workflow.acknowledgements import ACKNOWLEDGED, record_acknowledgement
 
 
 async def status(args: argparse.Namespace, out: Output) -> int:
@@ -27,6 +28,9 @@ async def status(args: argparse.Namespace, out: Output) -> int:
             await _approve_commands(workflow, args, out)
         await workflow.connect_while_importing("status")
         ring = await workflow.status.query(for_overview=not (args.check or out.json), look_back=RECENT, probes=True)
+        if args.acknowledge:
+            ring = record_acknowledgement(workflow.directory, ring)
+            out.info(ACKNOWLEDGED)
         cluster = workflow.state.cluster.name
         causes = workflow.status.recorded_causes(ring, RECENT)
     if args.check:

@@ -98,6 +98,7 @@ def status(parser: Parser) -> None:
         "--approve-checks",
         help="first show the new checks and commands of cluster.toml, and prompt to approve them",
     )
+    add_flag(mode, "--acknowledge", help="stop showing the faults that are over, until they happen again")
     add_flag(parser, "--yes", help="with --approve-commands, do not prompt")
 
 

@@ -145,6 +145,7 @@ _ALL = (
     _local("later", "greater_than_sign", "ring"),
     _local("write-report", "E", "ring"),
     _local("fold", "space", "ring"),
+    _local("acknowledge", "z", "ring"),
     _local("service-check", "H", "ring"),
     _local("trial-without-fencing", "Z", "ring", "fencing"),
     _local("add-member", "a", "ring"),

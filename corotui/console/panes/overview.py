@@ -9,6 +9,7 @@ from textual.containers import Horizontal
 
 from corotui.cluster.finding import Finding, Remedy
 from corotui.cluster.gaps import QueryGap, describe_gaps
+from corotui.console.acknowledgement import acknowledge_key
 from corotui.console.actions import action_keys
 from corotui.console.failover import failover_key
 from corotui.console.first_service import next_step_key, start_due_check, trial_keys
@@ -29,7 +30,6 @@ from corotui.console.render.overview import (
     render_earlier_diagnosis,
     render_nodes,
     render_problems,
-    stale_services_time,
 )
 from corotui.console.render.reboot import is_explained, planned_condition, render_interruption, render_reboot
 from corotui.console.render.ring import as_planned, render_events, render_quorum_services
@@ -43,6 +43,7 @@ from corotui.monitor.model import Ring
 from corotui.monitor.overview.grid import GridRow
 from corotui.monitor.overview.model import Overview, Trouble
 from corotui.monitor.overview.nodes import OverviewNode
+from corotui.monitor.services.age import stale_services_time
 from corotui.monitor.stability.text import recent_events
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.workflow.first_service import ServiceStage, service_stage
@@ -313,9 +314,10 @@ class OverviewPane(ClusterPane):
         scope = KeyScope.OTHER_SELECTION if isinstance(selected, GridItem) else KeyScope.CLUSTER  # the menu is full
         add = KeyBinding("a", "add a node", self.console.add_node, about, self.console.refusal(), scope=scope)
         others = (reboot, test, *actions, check, *corosync, add, refresh, self._fold_key())
+        first = (self._fix_key(), acknowledge_key(self.console))
         if self._has_problems:
-            return (self._fix_key(), logs, shell, *others)
-        return (self._fix_key(), *others, logs, shell)
+            return (*first, logs, shell, *others)
+        return (*first, *others, logs, shell)
 
     def _log_focus(self, selected: object) -> LogFocus | None:
         """The cursor starts on a node. While the screen quotes a new line, a row without trouble leads to that line."""

@@ -14,13 +14,13 @@ from corotui.console.render.layout import (
     mark,
     spread,
 )
-from corotui.console.render.overview import stale_services_time
 from corotui.console.render.reboot import describe_reboot, is_planned_outage, without_planned
 from corotui.monitor.health import HealthKind
 from corotui.monitor.model import Ring, runs_only_default_conf
 from corotui.monitor.overview.grid import RowKind
 from corotui.monitor.overview.model import Overview, Trouble, are_services_unread, make_overview
 from corotui.monitor.overview.text import MAX_TROUBLES, describe_trouble
+from corotui.monitor.services.age import stale_services_time
 from corotui.monitor.stability.model import DisturbanceKind
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.workflow.fencing_stage import FencingStage, fencing_stage

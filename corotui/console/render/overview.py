@@ -28,6 +28,7 @@ from corotui.monitor.overview.failover import describe_failover
 from corotui.monitor.overview.model import Overview, are_services_unread
 from corotui.monitor.overview.nodes import NodeCondition, OverviewNode
 from corotui.monitor.pacemaker_checks.codes import PACEMAKER_UNKNOWN, STANDBY_UNFIT, UNCLEAN
+from corotui.monitor.services.age import stale_services_time
 from corotui.monitor.services.coverage import (
     describe_disabled_addresses,
     describe_no_failure,
@@ -35,27 +36,16 @@ from corotui.monitor.services.coverage import (
 )
 from corotui.monitor.stability.text import describe_counts, describe_last_departure, describe_margin
 from corotui.stack.logs.last_errors import without_decoration
-from corotui.stack.pacemaker.status import PacemakerStatus
 lazy from corotui.diagnosis.doctor.guidance import Diagnosis
 
 MAX_UNFOLDED_NODES: Final = 5
 HEALTHY_NODES: Final = object()
 """The subject of the row that stands for the healthy nodes of a large cluster."""
-SERVICES_STALE_AFTER: Final = 25.0
-"""Seconds after which the state of the services counts as stale. A quiet cluster is queried every 10 s."""
 
 _MAX_CAUSE_LINES = 3
 _IN_GRID = ("replication-unknown", STANDBY_UNFIT)
 _ASK_DOCTOR = "Run `corotui doctor` for the cause and the next step."
 _STYLES: dict[Severity, StyleName] = {Severity.ERROR: "broken", Severity.WARNING: "needs"}
-
-
-def stale_services_time(ring: Ring, now: float) -> float | None:
-    """Return when the services were last read if that is too long ago, otherwise None."""
-    has_failed = ring.pacemaker is not None and ring.pacemaker.standing is PacemakerStatus.UNKNOWN
-    states = (ring.ha,) if has_failed else (ring.pacemaker, ring.ha)
-    times = [state.taken_at for state in states if state is not None and state.taken_at]
-    return min(times) if times and now - min(times) > SERVICES_STALE_AFTER else None
 
 
 def render_problems(

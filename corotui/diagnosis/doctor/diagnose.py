@@ -24,6 +24,7 @@ from corotui.diagnosis.doctor.checks.table import run_checks
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, build_context
 from corotui.diagnosis.doctor.guidance import Guidance, InputLimits
 from corotui.diagnosis.incidents.model import Incident
+from corotui.monitor.acknowledgement import acknowledged_resources, without_acknowledged, without_failures_of
 from corotui.monitor.changes.outside import Nodelist, OutsideChanges, find_outside_changes, prevailing
 from corotui.monitor.changes.unfinished import deferring_to_changes, with_change_findings, with_unfinished_findings
 from corotui.monitor.health import Health, cluster_health
@@ -68,7 +69,9 @@ def diagnose(case: Case | SavedCase) -> Assessment:
     context, outside = _as_defined_on_nodes(case)
 
     # Find the faults. The first linking drops the symptoms, so that only their causes are described.
-    findings: Sequence[Finding] = run_checks(context)
+    acknowledged = case.context.acknowledged
+    ring = diagnosed_ring(case.context, records.unfinished)
+    findings: Sequence[Finding] = without_failures_of(acknowledged_resources(ring, acknowledged), run_checks(context))
     findings = assess_findings(findings)
     findings = with_details(context, findings)
 
@@ -85,7 +88,7 @@ def diagnose(case: Case | SavedCase) -> Assessment:
     findings = with_changes(case.context, findings, case.changes)  # what people have changed on the nodes
     findings = (*fencing_loops(case.context, case.incidents, case.now), *findings)
     findings = (*failing_stops(case.context, case.incidents, case.changes), *findings)
-    findings = with_incidents(findings, case.incidents, case.now)
+    findings = with_incidents(findings, case.incidents, case.now, acknowledged.until_on_nodes(ring))
     findings = with_change_findings(findings, records.unfinished)  # corotui's own unfinished changes
     findings = assess_findings(findings)
 
@@ -95,7 +98,7 @@ def diagnose(case: Case | SavedCase) -> Assessment:
     findings = deferring_to_changes(findings, records.unfinished)
     with_failed_fixes = tuple(map(without_redacted_fixes, findings))
     findings = _without_failed_fixes(with_failed_fixes, case)
-    ring = diagnosed_ring(case.context, records.unfinished)
+    ring = without_acknowledged(ring, acknowledged)
     health = with_outages(cluster_health(ring), findings)
     guidance = guide(case.context, findings, health)
     if any(finding.role is Role.PROBLEM for finding in findings):

@@ -44,6 +44,7 @@ from corotui.diagnosis.doctor.collect.pacemaker import with_pacemaker_evidence
 from corotui.diagnosis.doctor.collect.survey import survey
 from corotui.diagnosis.doctor.diagnose import diagnose
 from corotui.errors import CorotuiError
+from corotui.monitor.acknowledgement import NOTHING_ACKNOWLEDGED, Acknowledgement, without_acknowledged_disturbances
 from corotui.monitor.changes.outside import Baseline
 from corotui.monitor.expected import names_from_conf
 from corotui.monitor.model import RingEvent
@@ -109,6 +110,7 @@ async def examine(
     read_history: Callable[[], tuple[RingEvent, ...]] = tuple,
     approved_probes: Collection[str] = (),
     declared: Mapping[str, float] | None = None,
+    acknowledged: Acknowledgement = NOTHING_ACKNOWLEDGED,
     stored: RingPast | None = None,
     early: Callable[[Examination], None] = _ignore,
     on_evidence: Callable[[Examination], None] = _ignore,
@@ -153,6 +155,8 @@ async def examine(
         if is_conf_from_node and any(node.conf not in (None, conf) for node in nodes):
             wanted = (await asyncio.to_thread(build_context, cluster, nodes, None)).reference_conf or conf
         context = await asyncio.to_thread(build_context, cluster, nodes, wanted, ssh_optional, stored)
+        ring = without_acknowledged_disturbances(context.ring, acknowledged)
+        context = replace(context, ring=ring, acknowledged=acknowledged)
         if not all(node.reachable for node in nodes):
             context = replace(context, history=await asyncio.to_thread(read_history), declared=declared or {})
         is_complete = not any(node.is_pending for node in nodes)

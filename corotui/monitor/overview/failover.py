@@ -33,8 +33,10 @@ def describe_failover(ring: Ring, now: float) -> str:
         return f"{'; '.join((*clauses, 'Pacemaker is waiting for quorum'))}."
     clauses += [_fencing(ring, state, node.name, now, is_named=lost != [node.name]) for node in unclean[:_MOST]]
     clauses += [f"{_VERBS[item.task]} {item.resource} on {item.node}{_wait(item, now)}" for item in operations[:_MOST]]
+    if operations[_MOST:]:
+        clauses.append(f"running {format_count(len(operations) - _MOST, 'more action')}")
     if predictions := list(_predictions(ring, state, {(item.task, item.resource) for item in operations})):
-        clauses.append(f"then {format_list(predictions[:_MOST])}")
+        clauses.append(f"then {format_list(predictions, most=_MOST)}")
     sentence = "; ".join(clauses)
     return f"{sentence}." if lost else f"Pacemaker is {sentence}."
 

@@ -3,6 +3,7 @@
 DEVICE_DOWN = "fence-device-down"
 DISABLED = "resource-disabled"
 FAILED = "resource-failed"
+FAILED_ONCE = "resource-failed-once"
 HELD = "repair-hold"
 INSTANCE_MISSING = "resource-instance-missing"
 MISPLACED = "resource-misplaced"

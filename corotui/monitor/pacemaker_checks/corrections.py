@@ -52,6 +52,7 @@ def correction(view: PacemakerView, resource: Resource) -> Correction:
         return Correction()
     alike = [item for item in failures if (item.task, item.exit_code) == (failures[0].task, failures[0].exit_code)]
     nodes = format_list(sorted({item.node for item in alike}), most=4)
+    alike = [item for item in alike if view.has_read_log(resource.name, item.node)] or alike
     # If the nodes disagree, the reason of a single node is more often a side effect.
     all_reasons = [failure_reason(view, resource, item) for item in alike]
     first = alike[all_reasons.index(max(all_reasons, key=all_reasons.count))]

@@ -182,8 +182,11 @@ def failure_reason(view: PacemakerView, resource: Resource, failure: AgentAction
         return "; ".join(parts)
     known = {int(code): f'the agent returned "{name}"' for code, name in RESULT_NAMES.items()}
     returned = f"the agent returned {failure.exit_code}"
-    has_log = view.depth is Depth.SCHEDULER
-    return known.get(failure.exit_code, f"{returned} and gave no reason" if has_log else returned)
+    if view.has_read_log(resource.name, failure.node):
+        returned += " and gave no reason"
+    elif view.depth is Depth.SCHEDULER:
+        returned += "; its log was not read"
+    return known.get(failure.exit_code, returned)
 
 
 def quotation(text: str, limit: int = _MAX_REASON) -> str:

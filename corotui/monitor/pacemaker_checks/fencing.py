@@ -6,6 +6,7 @@ from dataclasses import replace
 from corotui.cluster.basis import REPORTED, SEEN, Basis, inferred
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
+from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import excerpt, format_list
 from corotui.cluster.subject import Part, Subject
 from corotui.monitor.pacemaker_checks.codes import DEVICE_DOWN, UNFENCEABLE
@@ -45,7 +46,9 @@ def describe_gap(view: PacemakerView, coverage: Coverage) -> str:
     if coverage.gap is None:
         return ""
     lists = [_host_list(device) for device in view.cib.devices if device.name in coverage.gap_devices]
-    return _GAPS[coverage.gap].format(devices=format_list(coverage.gap_devices, most=3), lists="; ".join(lists[:2]))
+    return _GAPS[coverage.gap].format(
+        devices=format_list(coverage.gap_devices, most=3), lists=joined(lists, "; ", most=2)
+    )
 
 
 def _gap_basis(coverage: Coverage) -> Basis:

@@ -22,6 +22,7 @@ from corotui.monitor.pacemaker_checks.codes import (
     UNFENCEABLE,
 )
 from corotui.monitor.pacemaker_checks.instances import instance_findings
+from corotui.monitor.pacemaker_checks.mass_failures import shortened, with_mass_failures
 from corotui.monitor.pacemaker_checks.nodes import general_findings, split_findings
 from corotui.monitor.pacemaker_checks.obstacle_text import clauses, failure_remedy, obstacle_evidence
 from corotui.monitor.pacemaker_checks.obstacles import failure_obstacle, standby_failure
@@ -69,14 +70,18 @@ class PacemakerChecks:
         """The monitor adds one state of Pacemaker to many samples of corosync, on which these do not depend."""
         view = self._view
         outages = [finding for outage in find_outages(view) for finding in brief_findings(view, outage)]
-        findings = _worst(outages)
+        findings = _worst(view, outages)
         has_outage = any(finding.severity is not Severity.INFO for finding in outages)
-        findings += _worst(map(_as_risk, protection_findings(view, has_outage=has_outage)))
-        findings += _worst(instance_findings(view, findings))
+        findings += _worst(view, map(_as_risk, protection_findings(view, has_outage=has_outage)))
+        findings += _worst(view, instance_findings(view, [*outages, *findings]))
         findings += _without_successor(self.state, findings)
         findings += _other_failures(view, findings)
         findings += _unfinished_repairs(self.state)
-        notes = [*_earlier_failures(view, findings), *_unfenced_pair(self.state, findings), *_tickets(self.state)]
+        notes = [
+            *_worst(view, _earlier_failures(view, findings)),
+            *_unfenced_pair(self.state, findings),
+            *_tickets(self.state),
+        ]
         return [*findings, *notes]
 
 
@@ -135,8 +140,8 @@ def protection_findings(view: PacemakerView, *, has_outage: bool) -> list[Findin
     return findings
 
 
-def _worst(findings: Iterable[Finding]) -> list[Finding]:
-    return list(by_severity(findings)[:MAX_LISTED])
+def _worst(view: PacemakerView, findings: Iterable[Finding]) -> list[Finding]:
+    return shortened(with_mass_failures(view, by_severity(findings)))
 
 
 def _as_risk(finding: Finding) -> Finding:
@@ -174,13 +179,13 @@ def _other_failures(view: PacemakerView, found: Sequence[Finding]) -> list[Findi
 
 def _earlier_failures(view: PacemakerView, found: Sequence[Finding]) -> Iterator[Finding]:
     """Yield a note for each resource that has failed, and has been disabled since."""
-    reported = {finding.place for finding in found}
+    reported = {name for finding in found for name in (finding.place, *finding.alike)}
     failed = []
     for resource in view.state.needed_resources:
         is_disabled = not resource.nodes and not resource.is_wanted
         if is_disabled and view.failures(resource) and resource.name not in reported:
             failed.append(resource)
-    for resource in failed[:MAX_LISTED]:
+    for resource in failed:
         nodes = sorted({failure.node for failure in view.failures(resource)})
         what = f"{resource.name} failed on {format_list(nodes, most=4)} earlier."
         remedy = failure_remedy(view, resource, may_fail_again=False)

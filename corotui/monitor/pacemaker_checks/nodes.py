@@ -54,10 +54,12 @@ def split_findings(state: Pacemaker, ring: Ring) -> Iterator[Finding]:
     sentences = [*describe_splits(state), *describe_imminent_splits(state)]
     if not sentences or any(finding.code in (SPLIT_BRAIN, SEPARATE_RINGS) for finding in ring.findings):
         return
+    if omitted := sentences[_MAX_SPLITS:]:
+        sentences[_MAX_SPLITS:] = [f"The split affects {format_count(len(omitted), 'more service')}."]
     yield Finding(
         Severity.ERROR,
         RUNS_TWICE,
-        " ".join(sentences[:_MAX_SPLITS]),
+        " ".join(sentences),
         why="The cluster is split, and each partition has its own Pacemaker.",
         remedies=(partition_stop([view for view in ring.nodes if view.is_responding and view.members]),),
         about=(Subject(Part.UNITY),),

@@ -8,7 +8,7 @@ from corotui.cluster.phrasing import format_datetime, format_list
 from corotui.cluster.subject import Part, Subject, subjects_on
 from corotui.monitor.pacemaker_checks.codes import FAILED, NO_FAILOVER, RUNS_TWICE
 from corotui.monitor.pacemaker_checks.failover import alternatives, lost_nodes
-from corotui.monitor.pacemaker_checks.loops import MANY_FAILURES
+from corotui.monitor.pacemaker_checks.loops import MANY_FAILURES, loop_of
 from corotui.monitor.pacemaker_checks.obstacle_text import (
     clauses,
     describe,
@@ -172,6 +172,22 @@ def _unprotected(view: PacemakerView, resource: Resource, obstacles: tuple[Obsta
         remedies=obstacle_remedies(view, resource, obstacles),
         basis=REPORTED if has_failover or is_replicated or recovers is not None else inferred(_SIMULATE),
     )
+
+
+def is_failure_over(view: PacemakerView, resource: Resource) -> bool:
+    """True if a failed resource works again or is disabled, and no failure keeps it off a node."""
+    failures = view.present_failures(resource)
+    if resource.failed or resource.failed_on or resource.blocked or loop_of(view, resource):
+        return False
+    if not resource.nodes:
+        return not resource.is_wanted
+    config = view.config(resource)
+    counts = view.cib.fail_counts.get(resource.name, {})
+    if any(count >= config.migration_threshold for count in counts.values()):
+        return False
+    if any(config.on_fail.get(failure.task) == "ignore" for failure in failures):  # nothing shows that it works again
+        return False
+    return resource.is_serving and not _stopped_after_failure(view, resource, failures)
 
 
 def _recovered(view: PacemakerView, resource: Resource) -> Finding | None:

@@ -229,6 +229,10 @@ class PacemakerView:
         """Return the log lines that were collected for a resource on a node."""
         return self.hosts[node].resource_logs.get(resource, ()) if node in self.hosts else ()
 
+    def has_read_log(self, resource: str, node: str) -> bool:
+        """False if the log of a resource's failure was not read, as when too many resources have failed on its node."""
+        return node in self.hosts and resource in self.hosts[node].resource_logs
+
     def first_log(self, resource: str, node: str) -> tuple[str, ...]:
         """Return the log lines of the first failure of a resource that has failed again without working in between."""
         return self.hosts[node].first_logs.get(resource, ()) if node in self.hosts else ()

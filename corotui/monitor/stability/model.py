@@ -313,6 +313,8 @@ class Stability:
     """The nodes whose log was not read."""
     flapping: tuple[FlappingLink, ...] = ()
     """The links that have failed repeatedly, the most frequent first."""
+    acknowledged: int = field(default=0, kw_only=True)
+    """The number of the hour's disturbances that are left out, because the operator has acknowledged them."""
     past: RingPast = field(default_factory=RingPast, compare=False, repr=False, metadata=TRANSIENT)
     """All that was read or watched, which may be more than the hour."""
     booted_at: Mapping[str, float] = field(default=frozendict(), compare=False, metadata=TRANSIENT)

@@ -102,6 +102,8 @@ def describe_counts(stability: Stability) -> str:
         counts.append(f"constant membership changes for {format_age(sum(item.seconds or 0.0 for item in found))}")
     if stops := _requested_stops(stability):
         counts.append(format_count(len(stops), "requested stop"))  # the node may have failed to come back
+    if stability.acknowledged:
+        counts.append(format_count(stability.acknowledged, "acknowledged disturbance"))
     seconds = sum(period.until - period.since for period in stability.observed)
     if not seconds and not counts:
         return "The last hour is unknown, because no journal has the complete log of a running corosync."
@@ -164,7 +166,7 @@ def describe_margin(stability: Stability) -> str:
     wait = stability.longest_wait
     if wait is not None:
         return _describe_wait(wait, stability.seconds_of(wait), wait.timeout or timers.timeout)
-    if not stability.observed:
+    if not stability.observed or stability.acknowledged:  # an acknowledged wait may have exceeded the margin
         return ""
     if timers.timeout is None:
         return "The token margin is unknown, because corosync's timeout was not read."

@@ -64,9 +64,11 @@ resource_log() {
     if [ -n "$4" ]; then
         unit_log "$1" "$2" "$4"
     else
-        # Agents log through `logger`, which often exits before journald has found its unit.
+        # Agents log through `logger`, which often exits before journald has found its unit. On the DC, the scheduler
+        # repeats each failure in each transition, which would displace the agent's lines.
         journal_between 3000 "$1" "$2" _SYSTEMD_UNIT=pacemaker.service + _UID=0 _TRANSPORT=syslog |
-            grep -F -e "($3)" -e "($3:" -e " $3_" -e " $3 " -e " $5[" -e " $5:" | grep -v ' sudo\[' | tail -n 40
+            grep -F -e "($3)" -e "($3:" -e " $3_" -e " $3 " -e " $5[" -e " $5:" |
+            grep -v -e ' sudo\[' -e ' pacemaker-schedulerd\[' -e ' pengine\[' | tail -n 40
         program_log "$1" "$2" "$5"
     fi
     kernel_log "$1" "$2"

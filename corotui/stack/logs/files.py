@@ -11,7 +11,7 @@ from pathlib import PurePosixPath
 from typing import IO, NamedTuple
 
 from corotui.classes import dataclass
-from corotui.cluster.limits import bounded_conf
+from corotui.cluster.limits import bounded_conf, joined
 from corotui.cluster.short_names import comparable_name
 from corotui.conf.constants import MAX_NODES
 from corotui.conf.document import numbered_nodes, parse
@@ -88,7 +88,7 @@ def read_logs(paths: Sequence[str], zone: tzinfo | None = None, errors: ErrorCol
     if not files.logs:
         reasons = "".join(f"{gap.detail}. " for gap in files.gaps[:3])
         other = "For status output and other text, use `corotui doctor --from FILE`"
-        raise FileError(", ".join(paths[:5]), f"no readable log was found. {reasons}{other}. {_EXPORT_HINT}")
+        raise FileError(joined(paths, most=5), f"no readable log was found. {reasons}{other}. {_EXPORT_HINT}")
     return files.log_set(zone)
 
 

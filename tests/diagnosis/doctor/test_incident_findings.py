@@ -159,3 +159,9 @@ def test_lost_node_is_explained_only_by_the_incident_of_that_time(second: int, c
     findings = with_incidents([lost], diagnosed_incidents(CUT_OFF + REJOINED, FIREWALL), START + 200)
     assert [finding.code for finding in findings] == codes
     assert findings[1:] in ((), (lost,))
+
+
+def test_incident_is_not_mentioned_once_its_end_is_acknowledged() -> None:
+    incident = only_incident(FAILED_RESOURCE)
+    assert with_incidents([], [incident], START + 200, incident.end) == ()
+    assert [finding.code for finding in with_incidents([], [incident], START + 200, incident.end - 1)] == ["incident"]

@@ -661,7 +661,7 @@ async def wait_until_applied(run: RolloutRun, node: NodePlan, shell: Shell, conf
             run.token_ms = max(run.token_ms, parse_int(report.cmap.get("runtime.config.totem.token")) or 0)
             return
     raise WorkError(
-        f"The reload did not apply {', '.join(settings[:5])}",
+        f"The reload did not apply {joined(settings, most=5)}",
         node=node.name,
         changed="",
         next_step="Restart corosync on the node.",

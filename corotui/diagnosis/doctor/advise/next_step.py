@@ -145,6 +145,8 @@ def _lacks(context: DiagnosisContext, state: Pacemaker | None) -> Iterator[str]:
     online = state.online_names
     unclean = {node.name for node in state.nodes if node.unclean}
     down = []
+    doubtful: dict[str, list[str]] = {}
+    stranded: dict[str, list[str]] = {}
     for service in state.services:
         lost = [node for node in service.main.serving or service.main.nodes if node not in online]
         is_requested = any(map(_is_meant_to_be_off, service.resources))
@@ -156,14 +158,19 @@ def _lacks(context: DiagnosisContext, state: Pacemaker | None) -> Iterator[str]:
         elif service.state is ServiceState.DOWN and service.has_only_standbys:
             yield f"{service.name} has no {'running member' if service.main.has_members else 'primary'}{where}."
         elif service.doubt is not None:
-            yield f"{service.name} is {service.doubt.predicate}, and may still be serving."
+            doubtful.setdefault(service.doubt.predicate, []).append(service.name)
         elif service.state is ServiceState.DOWN or is_held_off:
             down.append(service.name)
         elif lost and online.isdisjoint(service.main.serving):
             condition = "which is lost" if unclean.intersection(lost) else "where Pacemaker is offline"
-            yield f"{service.name} was running on {format_list(lost, most=2)}, {condition}."
+            stranded.setdefault(f"{format_list(lost, most=2)}, {condition}", []).append(service.name)
         elif service.main.blocks_writes:
             yield f"Writes to {service.name} hang."
+    for predicate, names in doubtful.items():
+        verb = "is" if len(names) == 1 else "are"
+        yield f"{format_list(names, most=4)} {verb} {predicate}, and may still be serving."
+    for place, names in stranded.items():
+        yield f"{format_list(names, most=4)} {'was' if len(names) == 1 else 'were'} running on {place}."
     if down:
         yield f"{format_list(down, most=4)} {'is' if len(down) == 1 else 'are'} down{where}."
 

@@ -97,7 +97,9 @@ def _is_failure(incident: Incident) -> bool:
     )
 
 
-def with_incidents(findings: Sequence[Finding], incidents: Sequence[Incident], now: float) -> tuple[Finding, ...]:
+def with_incidents(
+    findings: Sequence[Finding], incidents: Sequence[Incident], now: float, acknowledged_until: float = 0.0
+) -> tuple[Finding, ...]:
     """Return the findings, explained by the incidents, with those with which a current problem began, and one more."""
     fenced = _repeatedly_fenced_for_resources(incidents, now)
     findings = [item for item in findings if item.code not in (RECENTLY_LOST, RESTARTS) or item.node not in fenced]
@@ -108,7 +110,7 @@ def with_incidents(findings: Sequence[Finding], incidents: Sequence[Incident], n
     latest = [incident for incident in recent if all(_latest(incidents, node) is incident for node in incident.nodes)]
     onsets = [incident for incident in latest if _is_onset(incident, extents[id(incident)], findings, now)]
     findings += map(_onset_finding, onsets)
-    recent = [incident for incident in recent if incident not in onsets]
+    recent = [incident for incident in recent if incident not in onsets and incident.end > acknowledged_until]
     if not recent:
         return tuple(_explained(finding, incidents) for finding in findings)
     main = _main_incident(recent)
@@ -178,7 +180,7 @@ def _without_requested_losses(
 def _is_reported(incident: Incident, finding: Finding) -> bool:
     """True if a current finding reports the failure of a resource, daemon or fencing that the incident consists of."""
     if incident.kind is IncidentKind.RESOURCE_FAILED:
-        return finding.place == incident.trigger.subject and _is_current_problem(finding)
+        return incident.trigger.subject in (finding.place, *finding.alike) and _is_current_problem(finding)
     if incident.kind is IncidentKind.FENCING_FAILED:
         return finding.code == "node-unclean" and finding.node in incident.nodes
     is_daemon = incident.kind is IncidentKind.DAEMON_FAILED and finding.severity is Severity.ERROR

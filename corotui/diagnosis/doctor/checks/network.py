@@ -9,6 +9,7 @@ from itertools import combinations, product
 from corotui.cluster.basis import REPORTED, SEEN, inferred
 from corotui.cluster.commands import command, quote
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
+from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject
 from corotui.conf.host import parse_address
@@ -108,7 +109,7 @@ def _holder(context: DiagnosisContext, ip: IpAddress) -> str:
 
 def _list_addresses(node: NodeEvidence) -> str:
     addresses = [f"{address.ip} ({interface.name})" for interface, address in node.facts.routable_addresses()]
-    return ", ".join(addresses[:6]) or "none"
+    return joined(addresses, most=6) or "none"
 
 
 def _restore_address(context: DiagnosisContext, node: NodeEvidence, ip: IpAddress) -> Remedy:
@@ -219,7 +220,7 @@ def route_missing(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Fin
     yield Finding(
         link_severity(context, node),
         "route-missing",
-        f"{node.name} has no route to {format_list(list(refused)[:4])}.{reason}",
+        f"{node.name} has no route to {format_list(list(refused), most=4)}.{reason}",
         why="The kernel rejects all packets to these addresses, so the node cannot reach those peers.",
         evidence=tuple(Evidence(f"{text}: {why}", node.name, f"ip route get {text}") for text, why in refused.items())[
             :4
@@ -611,7 +612,7 @@ def _rule_findings(context: DiagnosisContext, links: Iterable[LinkEnds]) -> Iter
         yield Finding(
             Severity.ERROR if apart else Severity.WARNING,
             "host-firewall" if incoming else "host-firewall-out",
-            f"The firewall on {node} drops UDP {port} {'from' if incoming else 'to'} {format_list(peers[:4])}.",
+            f"The firewall on {node} drops UDP {port} {'from' if incoming else 'to'} {format_list(peers, most=4)}.",
             node=node,
             place=place,
             why="Two nodes that cannot reach each other directly cannot both be cluster members."

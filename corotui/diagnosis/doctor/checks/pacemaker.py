@@ -5,7 +5,6 @@ from dataclasses import replace
 
 from corotui.cluster.basis import REPORTED
 from corotui.cluster.finding import Evidence, Finding, Severity
-from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.checks import health, placement
@@ -24,6 +23,7 @@ from corotui.monitor.pacemaker_checks.codes import (
 )
 from corotui.monitor.pacemaker_checks.findings import PacemakerChecks, protection_findings, with_reason
 from corotui.monitor.pacemaker_checks.instances import instance_findings
+from corotui.monitor.pacemaker_checks.mass_failures import shortened, with_mass_failures
 from corotui.monitor.pacemaker_checks.nodes import general_findings, split_findings
 from corotui.monitor.pacemaker_checks.obstacles import ObstacleKind, standby_failure
 from corotui.monitor.pacemaker_checks.outages import ServiceOutage, find_outages, is_loss_of_node, outage_finding
@@ -136,7 +136,9 @@ def explained(
     else:
         found = [*shutdowns, *findings, *outages, *protection]
         protection += (*instance_findings(view, found), *health.unsettled_findings(view, found))
-    return [*shutdowns, *findings, *outages[:MAX_LISTED], *protection[:MAX_LISTED], *waiting]
+    outages = shortened(with_mass_failures(view, outages))
+    protection = shortened(with_mass_failures(view, protection))
+    return [*shutdowns, *findings, *outages, *protection, *waiting]
 
 
 def _as_waiting(finding: Finding) -> Finding:

@@ -22,6 +22,7 @@ from corotui.conf.summary import ConfSummary, summarize
 from corotui.conf.version import Version, version_or_none
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence, pacemaker_name, resolved
 from corotui.diagnosis.doctor.parts import OF_RESOURCES, affected_nodes
+from corotui.monitor.acknowledgement import NOTHING_ACKNOWLEDGED, Acknowledgement
 from corotui.monitor.expected import expected_ring
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import LoggedLine, Ring, RingEvent
@@ -76,6 +77,8 @@ class DiagnosisContext:
     """The events that the monitor has recorded. They are read only while a node is unreachable."""
     declared: Mapping[str, float] = frozendict()
     """When the operator has declared nodes dead, by their names in Pacemaker."""
+    acknowledged: Acknowledgement = NOTHING_ACKNOWLEDGED
+    """What the operator has acknowledged. `ring` already lacks those disturbances."""
 
     @property
     def stored(self) -> tuple[StoredData, ...]:

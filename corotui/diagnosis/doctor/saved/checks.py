@@ -6,6 +6,7 @@ from dataclasses import replace
 from corotui.classes import dataclass
 from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Remedy, Severity
+from corotui.cluster.limits import joined
 from corotui.diagnosis.doctor.saved.archive_findings import diagnose_archive
 from corotui.diagnosis.doctor.saved.archives import ArchivedNode
 from corotui.diagnosis.doctor.saved.case import SavedCase
@@ -142,4 +143,4 @@ def _nothing_found(case: SavedCase, parts: PartResults) -> FileError:
     reasons = next((f"Skipped: {text}. " for text in parts.skipped.values()), reasons)
     advice = " ".join((*unread_outputs(material), f"Next step: {collection_step(material)}"))
     what = f"no log, status output, CIB or corosync.conf was found. {reasons}{advice}"
-    return FileError(", ".join(case.paths[:5]), what)
+    return FileError(joined(case.paths, most=5), what)
