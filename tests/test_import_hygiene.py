@@ -31,6 +31,7 @@ COMMON = (
 LOGS = ("stack.logs", "stack.messages")
 LOCAL_TOOLS = (
     "ssh.commands",
+    "ssh.timeouts",
     "ssh.fanout",
     "ssh.local",
     "ssh.prompts",

@@ -10,7 +10,9 @@ from corotui.cluster.finding import Finding
 from corotui.directory.directory import Directory
 from corotui.directory.files import read_optional, write_atomic
 from corotui.errors import CorotuiError
-from corotui.monitor.acknowledgement import (
+from corotui.monitor.model import Ring
+from corotui.workflow.operations import Operations
+lazy from corotui.monitor.acknowledgement import (
     NOTHING_ACKNOWLEDGED,
     Acknowledgement,
     acknowledge,
@@ -19,8 +21,6 @@ from corotui.monitor.acknowledgement import (
     without_acknowledged,
     without_failures_of,
 )
-from corotui.monitor.model import Ring
-from corotui.workflow.operations import Operations
 
 ACKNOWLEDGED = "Acknowledged the faults that are over. `corotui why` and the history still have them."
 _FILE = "acknowledged.json"
