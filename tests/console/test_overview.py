@@ -16,7 +16,6 @@ from corotui.console.render.grid import FENCE_DEVICES, GridItem, render_cell
 from corotui.console.render.header import known_fencing, render_header
 from corotui.console.render.labelled import as_sentence
 from corotui.console.render.layout import RenderContext
-from corotui.console.render.overview import stale_services_time
 from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
 from corotui.diagnosis.review.model import TrialStatus
 from corotui.directory.directory import Directory
@@ -26,6 +25,7 @@ from corotui.monitor.health import HealthKind
 from corotui.monitor.overview.grid import GridCell, InstanceState
 from corotui.monitor.overview.model import make_overview
 from corotui.monitor.pacemaker_checks.findings import with_pacemaker
+from corotui.monitor.services.age import stale_services_time
 from corotui.monitor.services.coverage import describe_disabled_addresses
 from corotui.monitor.stability.model import Disturbance, DisturbanceKind, KnownCause
 from corotui.monitor.verdict.decide import cluster_verdict

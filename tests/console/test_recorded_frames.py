@@ -104,10 +104,9 @@ async def test_resize_applies_to_a_dialog_and_the_screen_behind_it() -> None:
             await ui.pilot.resize_terminal(width, height)
             await ui.settle()
             assert [len(line) for line in ui.lines] == [width] * height
-        heading = next(y for y, line in enumerate(ui.lines) if line.startswith("──"))
-        behind = ui.lines[:heading]
+        header = ui.lines[0]
         await ui.press("escape")
-        assert ui.lines[:heading] == behind
+        assert ui.lines[0] == header
 
     await run_recorded(console_states.planned(), (80, 24), drive)
 

@@ -19,6 +19,7 @@ from corotui.monitor.verdict.document import ring_document
 from corotui.monitor.verdict.model import CheckState
 from corotui.workflow.workflow import Workflow
 lazy from corotui.cli.command_approval import approve_commands
+lazy from corotui.workflow.acknowledgements import ACKNOWLEDGED, record_acknowledgement
 
 
 async def status(args: argparse.Namespace, out: Output) -> int:
@@ -28,6 +29,9 @@ async def status(args: argparse.Namespace, out: Output) -> int:
             await _approve_commands(workflow, args, out)
         await workflow.connect_while_importing("status")
         ring = await workflow.status.query_all()
+        if args.acknowledge:
+            ring = record_acknowledgement(workflow.directory, ring)
+            out.info(ACKNOWLEDGED)
         cluster = workflow.state.cluster.name
         causes = workflow.status.recorded_causes(ring, RECENT)
     verdict = cluster_verdict(ring)

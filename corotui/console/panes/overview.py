@@ -11,6 +11,7 @@ from textual.widget import Widget
 
 from corotui.cluster.finding import Finding, Remedy
 from corotui.cluster.phrasing import format_clock, format_count
+from corotui.console.acknowledgement import acknowledge_key
 from corotui.console.actions import action_keys
 from corotui.console.controls import BORDERS, DetailsPanel, Panel
 from corotui.console.failover import failover_key
@@ -276,6 +277,8 @@ class OverviewPane(ClusterPane):
                 last = [shell]
         elif step := next_step_key(self.console, self.style_context.now()):
             first = [step]
+        if self.card.has_past or self.card.has_problem:
+            last.append(acknowledge_key(self.console))
         keymap = self.style_context.keymap
         own = keymap.screen_keys.get(key_table(self.step), {})
         screens = with_own_keys(self._screen_keys(), keymap.global_keys.get(key_table(self.step), {}))
@@ -340,9 +343,10 @@ class OverviewPane(ClusterPane):
         scope = KeyScope.OTHER_SELECTION if isinstance(selected, GridItem) else KeyScope.CLUSTER  # the menu is full
         add = KeyBinding("a", "add a node", self.console.add_node, about, self.console.refusal(), scope=scope)
         others = (reboot, test, *actions, check, *corosync, add, refresh, self._fold_key())
+        first = (self._fix_key(), acknowledge_key(self.console))
         if self.card.has_problem or (self.console.overview and self.console.overview.troubles):
-            return (self._fix_key(), logs, shell, *others)
-        return (self._fix_key(), *others, logs, shell)
+            return (*first, logs, shell, *others)
+        return (*first, *others, logs, shell)
 
     def _looking_keys(self) -> Sequence[KeyBinding]:
         """The logs and the shell are those of the problem, unless the cursor is on other trouble or on an event."""

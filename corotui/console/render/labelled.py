@@ -47,7 +47,7 @@ def render_entries(entries: Sequence[Entry], context: RenderContext, height: int
         if entries[index].is_optional and (is_surplus or sum(counts) > height):
             counts[index] = 0
             omitted += 1
-    while sum(counts) > height and max(counts) > 1:
+    while sum(counts) > height and max(counts, default=0) > 1:
         counts[counts.index(max(counts))] -= 1
     rows = [row for text, count in zip(texts, counts, strict=True) if count for row in cut_rows(text, count, context)]
     rows = rows[: max(1, height)]

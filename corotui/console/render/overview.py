@@ -2,7 +2,6 @@
 
 from collections.abc import Sequence
 from functools import partial
-from typing import Final
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_count
@@ -21,21 +20,9 @@ from corotui.console.render.table import Column, render_table
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.nodes import NodeCondition, OverviewNode
 from corotui.monitor.stability.text import describe_counts, describe_margin
-from corotui.stack.pacemaker.status import PacemakerStatus
-
-SERVICES_STALE_AFTER: Final = 25.0
-"""Seconds after which the state of the services counts as stale. A quiet cluster is queried every 10 s."""
 
 _SMALL_CLUSTER = 5  # nodes
 _STYLES: dict[Severity, StyleName] = {Severity.ERROR: "broken", Severity.WARNING: "needs"}
-
-
-def stale_services_time(ring: Ring, now: float) -> float | None:
-    """Return when the services were last read if that is too long ago, otherwise None."""
-    has_failed = ring.pacemaker is not None and ring.pacemaker.standing is PacemakerStatus.UNKNOWN
-    states = (ring.ha,) if has_failed else (ring.pacemaker, ring.ha)
-    times = [state.taken_at for state in states if state is not None and state.taken_at]
-    return min(times) if times and now - min(times) > SERVICES_STALE_AFTER else None
 
 
 def render_stability(ring: Ring, context: RenderContext) -> list[Row]:

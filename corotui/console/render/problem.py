@@ -7,13 +7,13 @@ from corotui.cluster.gaps import QueryGap, describe_gaps
 from corotui.cluster.phrasing import format_clock
 from corotui.console.render.labelled import Entry, as_sentence
 from corotui.console.render.layout import STALE_AFTER, RenderContext, StyleName
-from corotui.console.render.overview import stale_services_time
 from corotui.monitor.health import HealthKind, has_recurring_fault
 from corotui.monitor.links import LINK_DOWN, without_links_of_absent_nodes
 from corotui.monitor.model import LoggedLine, Ring
 from corotui.monitor.overview.failover import describe_failover
 from corotui.monitor.overview.model import Overview, are_services_unread
 from corotui.monitor.pacemaker_checks.codes import PACEMAKER_UNKNOWN, STANDBY_UNFIT, UNCLEAN
+from corotui.monitor.services.age import stale_services_time
 from corotui.monitor.stability.text import describe_counts, describe_last_departure
 from corotui.stack.logs.last_errors import without_decoration
 lazy from corotui.diagnosis.doctor.guidance import Diagnosis
