@@ -390,7 +390,7 @@ class Finding:
     may_be_over: bool = field(default=False, compare=False, metadata=NOT_STORED)
     """True if the part works at the moment, and only the past suggests that it will fail again."""
     at: float | None = field(default=None, compare=False, metadata=NOT_STORED)
-    """When it last happened, if it is about an event."""
+    """When it last happened, if it is about an event, and its subject works at the moment."""
     disturbs: tuple[str, ...] = field(default=(), compare=False, metadata=NOT_STORED)
     """Only for a loop: the nodes, resources and services whose symptoms come and go with each attempt."""
     overdue_in: float | None = field(default=None, compare=False, metadata=NOT_STORED)

@@ -13,8 +13,10 @@ from corotui.diagnosis.incidents.live_errors import read_resources
 from corotui.diagnosis.incidents.model import Incident, IncidentReport
 from corotui.diagnosis.log_context.focus import LogFocus, services_focus
 from corotui.diagnosis.log_context.incidents import incident_focus, is_unexplained
+from corotui.diagnosis.log_context.own_checks import without_own_checks
 from corotui.diagnosis.log_context.query import read_all_lines, read_new_lines
 from corotui.diagnosis.log_context.result import LogExcerpt
+from corotui.monitor.services.check_result import ServiceCheckResult
 from corotui.stack.pacemaker.resource_config import ResourceConfig
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
@@ -31,7 +33,14 @@ class LogContext(Operations):
     """The query for the lines of the services, if it was sent before the diagnosis had ended."""
 
     async def new_lines(self, focus: LogFocus) -> LogExcerpt:
-        return await read_new_lines(await self.shells.connected(), focus)
+        earlier = self._check_results()
+        excerpt = await read_new_lines(await self.shells.connected(), focus)
+        return without_own_checks(excerpt, (*earlier, *self._check_results()))
+
+    def _check_results(self) -> list[ServiceCheckResult]:
+        """Return the last results of the monitor and of the doctor."""
+        rings = (self.state.ring, self.state.diagnosis and self.state.diagnosis.ring)
+        return [result for ring in rings if ring for result in ring.checks]
 
     async def all_lines(self, focus: LogFocus, period: Extent) -> LogExcerpt:
         return await read_all_lines(await self.shells.connected(), focus, period)
@@ -41,6 +50,8 @@ class LogContext(Operations):
         """Read the lines of the services as soon as the CIB names them, beside the doctor's remaining work."""
 
         def start(cib: Cib) -> None:
+            if any(service.check for service in self.state.cluster.services):
+                return  # only a later query can tell which lines the checks cause
             if self._ahead is None and (focus := services_focus(cib)):
                 self._ahead = asyncio.create_task(self.new_lines(focus))
 

@@ -48,6 +48,7 @@ from corotui.workflow.log_events import MAX_RING_EVENTS, SHOWN_PERIOD, LiveLogEv
 from corotui.workflow.missed_changes import with_outside_changes
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
+from corotui.workflow.outdated_results import is_error_outdated
 from corotui.workflow.reboot_status import read_reboot_status, reboot_status
 from corotui.workflow.state import FAILOVER_VIEW, Progress, ProgressKind, Step, WorkflowState
 from corotui.workflow.unasked_diagnosis import UnaskedDiagnosis
@@ -172,7 +173,8 @@ class WatchedRing(Operations):
                         change = unfinished.added_to(change)
                         if record and self.state.interrupted and change.change is None:
                             self._close_ended_elsewhere(change)
-                    self.store.update(ring=self._with_outside_changes(change))
+                    error = "" if is_error_outdated(self.state, change) else self.state.error
+                    self.store.update(ring=self._with_outside_changes(change), error=error)
                     if not are_services_unread(change):
                         has_services.set()
                     was_gap = gaps.ends_with(

@@ -7,10 +7,11 @@ from math import inf
 from corotui.classes import dataclass
 from corotui.cluster.extent import Extent, moment
 from corotui.cluster.finding import TRANSIENT_CODES, Finding, PacemakerChange, Remedy, Severity
+from corotui.cluster.finding_codes import part_of
 from corotui.cluster.gaps import QueryGap
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Role
-from corotui.diagnosis.doctor.parts import affected_nodes
+from corotui.diagnosis.doctor.parts import OF_RESOURCES, affected_nodes
 from corotui.diagnosis.doctor.validity import has_loop_ended, has_pacemaker_finished, has_same_symptoms
 from corotui.monitor.diagnosis_trigger import Symptoms, symptoms_of
 from corotui.monitor.health import Health
@@ -203,7 +204,12 @@ class Diagnosis:
     def lasting_causes(self, ring: Ring) -> list[Finding]:
         """Return the problems that say more than the monitor does, and whose nodes still have the same fault."""
         causes = [finding for finding in self.problems if explains_more(finding.code, finding.node, ring)]
-        if self.is_about(ring) or ring.stability is None:
+        if self.is_about(ring):
+            return causes
+        if not self.symptoms <= symptoms_of(ring):
+            # The ring's past shows whether the fault of a node has lasted. It does not show that for a resource.
+            causes = [cause for cause in causes if part_of(cause.code) not in OF_RESOURCES]
+        if ring.stability is None:
             return causes
         past = ring.stability.past
         return [cause for cause in causes if has_lasted(moment(self.at, [cause.node or ""]), past)]

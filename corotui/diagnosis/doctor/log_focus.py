@@ -8,6 +8,7 @@ from corotui.cluster.extent import Extent, lasting, moment, owner_of
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, PacemakerChange
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.log_context.focus import LEAD, LogFocus, services_focus, troubles_of
+from corotui.diagnosis.log_context.troubles import monitored_troubles
 from corotui.monitor.health import has_recurring_fault
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.overview.nodes import overview_nodes
@@ -29,6 +30,11 @@ class FocusFinder:
     incidents: Sequence[Extent] = ()
     """The recent incidents, with their nodes and resources."""
 
+    @property
+    def troubles(self) -> tuple[Extent, ...]:
+        """The recent faults of any kind."""
+        return (*self.incidents, *monitored_troubles(self.ring.stability))
+
     def of_finding(self, finding: Finding) -> LogFocus:
         if self._members(finding.place):
             return self.of_resource(finding.place)
@@ -47,7 +53,9 @@ class FocusFinder:
         members = self._members(name)
         names = {member.name for member in members}
         failures = [item for item in (self.ring.cib.failures if self.ring.cib else ()) if item.resource in names]
-        if not failures or name in failing_services(self.ring.checks):
+        if name in failing_services(self.ring.checks):
+            return self._of_failed_check(name, members)
+        if not failures:
             nodes = [node for member in members for node in (*member.promoted, *member.nodes)]
             return self._at(name, self._own_names(nodes), None, "", members)
         last = max(failures, key=lambda failure: failure.at)
@@ -58,11 +66,18 @@ class FocusFinder:
         if incident is not None:
             at = min(at, incident.since)
         # The doctor's step names the node on which the trouble began, so the shell opens there too.
-        ordered = sorted(failures, key=lambda failure: (failure.at < at - LEAD, failure.at))
-        nodes = self._own_names([failure.node for failure in ordered])
+        own = [failure for failure in failures if failure.at + failure.seconds >= at - _REPORTED_WITHIN]
+        nodes = self._own_names([failure.node for failure in sorted(own, key=lambda failure: failure.at)])
         if self.ring.stability:
             at -= self.ring.stability.clocks_ahead.get(self._own_names([last.node])[0], 0.0)
         return self._at(name, nodes, at, f"{last.resource} began to fail", members)
+
+    def _of_failed_check(self, service: str, members: Sequence[Resource]) -> LogFocus:
+        """Only the monitor knows when a check began to fail."""
+        nodes = [result.node for result in self.ring.checks if result.service == service]
+        own = troubles_of([service], monitored_troubles(self.ring.stability))
+        began = max((item.since for item in own if item.until == inf and item.subjects), default=None)
+        return self._at(service, nodes, began, "" if began is None else f"the check of {service} failed", members)
 
     def of_nodes(self, nodes: Sequence[str]) -> LogFocus:
         """Return the focus of some nodes, or of the whole cluster. Its moment is that of a fault that still lasts."""
@@ -90,8 +105,9 @@ class FocusFinder:
     ) -> LogFocus:
         cib = self.ring.cib
         configs = () if cib is None else tuple(cib.config(member.name) for member in members)
-        subjects = {member.name for member in members} or set(nodes)
-        return LogFocus(title, tuple(nodes), at, what, configs, troubles_of(subjects, self.incidents))
+        subjects = {name for member in members for name in (member.name, member.service)} or set(nodes)
+        troubles = self.troubles
+        return LogFocus(title, tuple(nodes), at, what, configs, troubles_of(subjects, troubles), troubles=troubles)
 
     def _members(self, name: str) -> list[Resource]:
         """Return the resources of a service, a group or a clone, or the one with that name."""
@@ -117,7 +133,7 @@ def diagnosis_focus(diagnosis: Diagnosis) -> LogFocus | None:
     cib = diagnosis.ring.cib
     if diagnosis.guidance.awaited:
         return _focus_of_retry(diagnosis, finder)
-    of_services = None if cib is None else services_focus(cib, diagnosis.at, diagnosis.incidents)
+    of_services = None if cib is None else services_focus(cib, diagnosis.at, finder.troubles)
     if not diagnosis.problems:
         return of_services
     problem = diagnosis.problems[0]

@@ -10,7 +10,7 @@ from corotui.diagnosis.incidents.signals import CLUSTER_UNITS
 from corotui.patterns import regex
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
-from corotui.stack.logs.own_changes import change_in_progress
+from corotui.stack.logs.own_changes import STEP_DELAY, change_in_progress, is_own_stop
 
 _SIMPLE_KINDS = {
     LogKind.SUDO_COMMAND: LoggedChangeKind.COMMAND,
@@ -82,6 +82,13 @@ def corotui_change(index: EventIndex, node: str, at: float) -> LogEvent | None:
     """Return the line with which corotui began the change that was in progress on a node, if there is one."""
     latest = index.latest((LogKind.COROTUI_CHANGE, LogKind.BOOT), node, at)
     return change_in_progress(at, latest, index.find((LogKind.COROTUI_CHANGE,), at, at + 2, node))
+
+
+def corotui_stop(index: EventIndex, stop: LogEvent) -> LogEvent | None:
+    """Return the line with which corotui began a change, if a step of that change is the stop of a daemon."""
+    change = corotui_change(index, stop.node, stop.at)
+    steps = index.find((LogKind.COROTUI_STEP,), stop.at - STEP_DELAY, stop.at + 2, stop.node)
+    return change if change is not None and is_own_stop(stop.at, change, steps) else None
 
 
 def _change(

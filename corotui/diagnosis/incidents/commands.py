@@ -4,7 +4,7 @@ import re
 from collections.abc import Sequence
 from math import inf
 
-from corotui.diagnosis.incidents.changes import corotui_change
+from corotui.diagnosis.incidents.changes import corotui_change, corotui_stop
 from corotui.diagnosis.incidents.coverage import LogTopic
 from corotui.diagnosis.incidents.daemons import ended_daemon
 from corotui.diagnosis.incidents.episodes import Episode
@@ -258,4 +258,4 @@ def _stop_command(index: EventIndex, first: LogEvent, shutdowns: list[LogEvent])
         shell = None
     if local or shell or shutdowns:
         return local or shell
-    return corotui_change(index, node, first.at)
+    return corotui_stop(index, first)

@@ -41,15 +41,18 @@ def incident_focus(
         title = trigger.subject
         subjects = (title,)
         configs = (resources[title],) if title in resources else ()
-    earlier = troubles_of(subjects, incident_extents(incidents))
-    return LogFocus(title, nodes, incident.start, headline(incident), configs, earlier)
+    # The latest incidents alone would not bound the period of an old one.
+    near = sorted(incidents, key=lambda other: abs(other.start - incident.start))[:_MAX_INCIDENTS]
+    troubles = incident_extents(sorted(near, key=lambda other: other.start))
+    earlier = troubles_of(subjects, troubles)
+    return LogFocus(title, nodes, incident.start, headline(incident), configs, earlier, troubles=troubles)
 
 
 def incident_extents(incidents: Sequence[Incident]) -> tuple[Extent, ...]:
-    """Return the times, the nodes and the resources of the latest failures."""
+    """Return the times, the nodes and the resources of the latest failures and unexplained stops."""
     extents = []
     for incident in incidents:
-        if severity_of(incident).is_failure:
+        if not severity_of(incident).is_deliberate:
             subjects = {*incident.nodes, *affected_resources(incident)}
             extents.append(lasting(incident.start, incident.end, subjects))
     return tuple(extents[-_MAX_INCIDENTS:])

@@ -9,21 +9,26 @@ from corotui.patterns import regex
 Kind = tuple[str, ...]
 """The program, and then the words."""
 
-LOGINS: Final = (
-    r"^(sshd|sshd-session|sshd-auth|su|sudo|systemd-logind|\(systemd\)|\(sd-pam\)) "
+OWN_LINES: Final = (
+    r"^(corotui|systemd-(timedated|hostnamed)) "
+    r"|^(systemd|dbus-daemon) .*(corotui-|systemd-(timedated|hostnamed)|freedesktop\.(timedate|hostname)1)"
+    r"|^(sshd|sshd-session|sshd-auth|su|sudo|systemd-logind|\(systemd\)|\(sd-pam\)) "
     r"|^[^ ]+ pam_(unix|env|systemd)\([a-z-]+:session\)"
     r"|^systemd .*(session-c?[0-9]+\.scope|Session c?[0-9]+ of|UID [0-9])"
     r"|^systemd .*(user(-runtime-dir)?@|run-user-|user-[0-9]+\.slice)"
 )
 """Matches "PROGRAM TEXT" of the lines that are never shown, in Python and in awk.
 
-corotui's own logins would fill the log, and the arguments of sudo can be passwords.
+They are corotui's notes and units, the services that its queries start, and all logins. The arguments of sudo can be
+passwords.
 """
 
 _ANY = "#"
 _MAX_LENGTH = 300  # characters, as in query.sh
 _WORD = regex(r"[A-Za-z0-9]+")
 _DATE_WORD = regex(r"\b(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun|Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec)\b")
+_RANDOM_ID = regex(r"(?:#|\b[0-9A-Fa-f]{4,12})(?:-(?:#|[0-9A-Fa-f]{4,12}\b)){2,}")
+"""A part of a UUID can consist of letters alone. A check's client may have a new one each time."""
 _NUMBERS = regex(r"#(?:[-+:.,/_ ]*#)+")
 _ROTATION = regex(r"[.-]#$")
 _MANY = 4  # different words in one place, from which that place counts as a variable
@@ -35,7 +40,7 @@ def kind_of(program: str, text: str, node_names: Collection[str] = ()) -> Kind:
     """Return the kind of a line. The text may already have been masked by query.sh."""
     masked = _without_numbers(text)[:_MAX_LENGTH]
     masked = _WORD.sub(lambda word: _ANY if word[0] in node_names else word[0], masked)
-    masked = _NUMBERS.sub(_ANY, _DATE_WORD.sub(_ANY, masked))
+    masked = _NUMBERS.sub(_ANY, _DATE_WORD.sub(_ANY, _RANDOM_ID.sub(_ANY, masked)))
     return (_ROTATION.sub("", _without_numbers(program)), *masked.split())
 
 

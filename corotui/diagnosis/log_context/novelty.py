@@ -5,8 +5,10 @@ A kind of line is usual, and left out, in three cases:
 1. Any node has logged it in the hour before.
 2. It reports no error, follows the moment, and any node has logged it in the last week. That is what a service prints
    at each start. Before the moment, a rare line is a suspect, because a nightly job can cause a failure.
-3. It reports no error, and a healthy node has logged it too. If only a healthy node has, it stays if it precedes the
-   moment, because that node may have stopped something that the failing one needs.
+3. It reports no error, and a healthy node has logged it too.
+
+Only the lines of the problem's nodes and interval count. If its beginning is unknown, the errors that still recur date
+it. What was logged and had ended before them belongs to an earlier fault.
 
 Stack traces are left out too. Of the cluster's daemons, only errors that give a reason stay. corotui explains the rest.
 """
@@ -20,7 +22,7 @@ from typing import Final
 from corotui.classes import dataclass
 from corotui.cluster.extent import Extent
 from corotui.cluster.short_names import short_name
-from corotui.diagnosis.log_context.focus import LogFocus
+from corotui.diagnosis.log_context.focus import SHORT_LEAD, LogFocus
 from corotui.diagnosis.log_context.kinds import Kind, Templates, kind_of
 from corotui.monitor.model import LoggedLine
 from corotui.patterns import regex
@@ -32,6 +34,7 @@ from corotui.stack.messages.scope import is_stack_program
 USUAL_PERIOD: Final = 3600.0
 """The seconds before the period in which any line counts as usual."""
 _TRACE_SECONDS = 1.0
+_RECURRING = 15.0  # seconds; a monitor or a check has run in that time
 _TRACE_LINE = regex(r'File ".*", line \d.*|[~^]+|(?:\w+ = |return |raise |at )?[\w.$]+\(.*\)')
 """The journal removes the indentation of a program's output, so these forms count too."""
 _ACCOUNTING = regex(r"\S+: Consumed .* CPU time.*")  # systemd logs it whenever a unit ends
@@ -46,6 +49,12 @@ class NewLine:
     other_nodes: tuple[str, ...] = ()
     """The nodes that have logged this kind later."""
     gravity: Gravity = Gravity.NONE
+    lasted: float = 0.0
+    """The seconds until the last line of its kind."""
+
+    @property
+    def last_at(self) -> float:
+        return self.line.at + self.lasted
 
     @property
     def is_error(self) -> bool:
@@ -83,12 +92,24 @@ def find_new_lines(focus: LogFocus, sample: LogSample) -> list[NewLine]:
         kind = kind_of(item.line.program, item.line.text, names)
         if varying.general_form(kind) not in usual and (rated := _rated(item)):
             by_kind[kind].append(rated)
-    new = {kind: items for kind, items in by_kind.items() if _is_new(focus, items, is_known=kind in last_seen)}
+    new = {}
+    for kind, items in by_kind.items():
+        own = [item for item in items if not focus.nodes or item.line.node in focus.nodes]
+        if own and _is_new(focus, own, is_known=kind in last_seen, is_shared=len(own) < len(items)):
+            new[kind] = own
     alike = Templates(new)
     by_form: dict[Kind, list[NewLine]] = defaultdict(list)
     for kind, items in new.items():
         by_form[alike.general_form(kind)] += items
-    return sorted(map(_merged, by_form.values()), key=lambda item: item.line.at)
+    found = sorted(map(_merged, by_form.values()), key=lambda item: item.line.at)
+    is_undated = focus.at is None and bool(focus.nodes)
+    return _since_recurring_errors(found, sample.period.until) if is_undated else found
+
+
+def _since_recurring_errors(lines: Sequence[NewLine], now: float) -> list[NewLine]:
+    recurring = [item.line.at for item in lines if item.is_error and item.last_at >= now - _RECURRING]
+    began = min(recurring, default=-inf)
+    return [item for item in lines if item.last_at >= began - SHORT_LEAD]
 
 
 def _without_traces(lines: Sequence[NewLine]) -> list[NewLine]:
@@ -131,21 +152,17 @@ def _rated(item: NewLine) -> NewLine | None:
     return replace(item, line=line, gravity=rated.gravity)
 
 
-def _is_new(focus: LogFocus, items: Sequence[NewLine], *, is_known: bool) -> bool:
+def _is_new(focus: LogFocus, items: Sequence[NewLine], *, is_known: bool, is_shared: bool) -> bool:
     """Apply the second and the third rule to the lines of one kind."""
     first = items[0]
     if first.is_error:
         return True
     is_early = focus.at is not None and first.line.at < focus.at
-    if is_known and not is_early:
-        return False
-    nodes = {item.line.node for item in items}
-    if not focus.nodes or nodes.issubset(focus.nodes):
-        return True
-    return is_early and nodes.isdisjoint(focus.nodes)
+    return (is_early or not is_known) and not is_shared
 
 
 def _merged(items: Sequence[NewLine]) -> NewLine:
     first = min(items, key=lambda item: item.line.at)
     others = sorted({item.line.node for item in items} - {first.line.node})
-    return replace(first, count=sum(item.count for item in items), other_nodes=tuple(others))
+    lasted = max(item.last_at for item in items) - first.line.at
+    return replace(first, count=sum(item.count for item in items), other_nodes=tuple(others), lasted=lasted)

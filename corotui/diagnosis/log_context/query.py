@@ -16,7 +16,7 @@ from corotui.cluster.phrasing import excerpt
 from corotui.cluster.reading import Unread
 from corotui.cluster.text import lines_of, parse_int
 from corotui.diagnosis.log_context.focus import LogFocus
-from corotui.diagnosis.log_context.kinds import LOGINS
+from corotui.diagnosis.log_context.kinds import OWN_LINES
 from corotui.diagnosis.log_context.novelty import LogSample, NewLine
 from corotui.diagnosis.log_context.result import MAX_TEXT, LogExcerpt, Omission, OmissionKind, as_shown, new_lines_of
 from corotui.errors import CorotuiError
@@ -27,7 +27,7 @@ from corotui.ssh.remote_script import FramedScript, OutputSection, read_script, 
 from corotui.ssh.shell import Shell
 
 _SCRIPT = FramedScript(
-    f"logins={quote(LOGINS)}\n" + read_script("corotui.diagnosis.log_context", "query.sh"),
+    f"own_lines={quote(OWN_LINES)}\n" + read_script("corotui.diagnosis.log_context", "query.sh"),
     name="log-context",
     topics=dict.fromkeys(("clock", "journal", "files", "cib-settings")),  # the result names what it lacks
     topic=Topic.LOGS,
@@ -36,7 +36,8 @@ _SCRIPT = FramedScript(
     section_limit=4 << 20,
     reuse_shell=True,
 )
-_LINE = regex(r"(?:(during|before|varied|uncompared) )?(\d{1,11}(?:\.\d{1,9})?) (?(1)(\d{1,9}) )(\S+) ?(.*)")
+_TIME = r"(\d{1,11}(?:\.\d{1,9})?)"
+_LINE = regex(rf"(?:(during|before|varied|uncompared) )?{_TIME} (?(1)(\d{{1,9}})(?:,{_TIME})? )(\S+) ?(.*)")
 _UNIT = regex(r"[\w:.@\\-]+")
 _LIMIT = "corotui-limit"  # stands in place of a program in the line at which the journal was cut
 
@@ -67,7 +68,7 @@ class _Answers:
         during = []
         uncompared = set()
         for match in filter(None, map(_LINE.fullmatch, lines_of(text))):
-            role, at, count, program, message = match.groups()
+            role, at, count, last, program, message = match.groups()
             line = LoggedLine(float(at) - ahead, node, message, program)
             if program == _LIMIT:
                 self.omissions.append(Omission(OmissionKind.TOO_MANY_LINES, node))
@@ -79,7 +80,7 @@ class _Answers:
                 uncompared.add(program)
                 self.omissions.append(Omission(OmissionKind.TOO_MANY_SOURCES, node, excerpt(program, MAX_TEXT)))
             else:
-                during.append(NewLine(line, int(count or 1)))
+                during.append(NewLine(line, int(count or 1), lasted=float(last or at) - float(at)))
         self.during += [item for item in during if item.line.program not in uncompared]
 
 
@@ -117,7 +118,7 @@ def _arguments(focus: LogFocus, period: Extent) -> Sequence[str]:
     until = ceil(period.until)
     at = until if focus.at is None else floor(min(max(focus.at, period.since), until))
     times = (round(time.time()), floor(period.since), at, until)
-    skipped = [f"{period.since:.0f} {period.until:.0f}" for period in focus.unusual_periods]
+    skipped = [f"{item.since:.0f} {min(item.until, until):.0f}" for item in focus.unusual_periods]
     names = []
     paths = []
     units = []

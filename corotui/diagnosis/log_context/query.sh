@@ -7,7 +7,7 @@
 #   PATHS    The files and directories of the resources, and NAMES their programs, one per line.
 #   MATCHES  If not empty, only the resources' files and the lines with these matches of journalctl are read.
 #
-# query.py sets `logins`, the pattern of the lines that are left out.
+# query.py sets `own_lines`, the pattern of the lines that are left out.
 # All lines have the form of `journalctl -o short-unix`. The path of a file stands in place of the program.
 
 shift
@@ -20,16 +20,16 @@ since=$(($3 + ahead)) at=$(($4 + ahead)) until=$(($5 + ahead))
 most_lines=10000 most_earlier=3000 most_programs=24 most_files=12
 [ "$mode" = kinds ] || most_lines=1000
 
-# tidy: print "TIME PROGRAM TEXT" for each line, except those of logins and of the users' own systemd.
+# tidy: print "TIME PROGRAM TEXT" for each line, except corotui's own, and those of logins and of the users' own systemd.
 tidy() {
-    LC_ALL=C logins=$logins awk '
+    LC_ALL=C own_lines=$own_lines awk '
         !/^[0-9]+\.[0-9]+ / { next }
         {
             program = $3
             sub(/(\[[0-9]+\])?:$/, "", program)
             text = substr($0, length($1 $2 $3) + 4, 1000)
         }
-        (program " " text) ~ ENVIRON["logins"] { next }
+        (program " " text) ~ ENVIRON["own_lines"] { next }
         program == "systemd" && $3 != "systemd[1]:" { next }
         { print $1, program, text }'
 }
@@ -40,8 +40,8 @@ kind_of='
         return program " " substr(text, 1, 300)
     }'
 
-# by_kind: print "during FIRST COUNT PROGRAM TEXT" for each kind of line in the period, and "before LAST 0 PROGRAM KIND"
-# for each earlier one. kinds.py repeats this masking, and then makes the kinds more general.
+# by_kind: print "during FIRST COUNT,LAST PROGRAM TEXT" for each kind of line in the period, and "before LAST 0 PROGRAM
+# KIND" for each earlier one. kinds.py repeats this masking, and then makes the kinds more general.
 by_kind() {
     LC_ALL=C awk -v since="$since" -v until="$until" -v ahead="$ahead" -v skipped="$skipped" "$kind_of"'
         BEGIN { bounds = split(skipped, bound, " ") }
@@ -58,9 +58,10 @@ by_kind() {
         }
         !(kind in count) && ++kinds[$2] > 200 { dropped[$2]++; next }
         !(kind in count) || $1 < first[kind] { first[kind] = $1; example[kind] = $2 " " text }
+        !(kind in count) || $1 > latest[kind] { latest[kind] = $1 }
         { count[kind]++ }
         END {
-            for (kind in count) print "during", first[kind], count[kind], example[kind]
+            for (kind in count) print "during", first[kind], count[kind] "," latest[kind], example[kind]
             for (kind in last) print "before", last[kind], 0, kind
             for (program in dropped) print "varied", since, dropped[program], program
         }'

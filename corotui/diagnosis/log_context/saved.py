@@ -17,7 +17,7 @@ from corotui.cluster.short_names import comparable_name
 from corotui.diagnosis.incidents.model import Incident
 from corotui.diagnosis.log_context.focus import LogFocus
 from corotui.diagnosis.log_context.incidents import incident_focus, is_unexplained
-from corotui.diagnosis.log_context.kinds import LOGINS
+from corotui.diagnosis.log_context.kinds import OWN_LINES
 from corotui.diagnosis.log_context.novelty import USUAL_PERIOD, LogSample, NewLine
 from corotui.diagnosis.log_context.result import LogExcerpt, Omission, OmissionKind, new_lines_of
 from corotui.monitor.model import LoggedLine
@@ -37,7 +37,7 @@ _MIN_BASELINE = 600.0
 _MAX_BLOCKS = 3  # of one file, on each side of the moment
 _MAX_LINES = 400_000  # of all files
 _PROBED_LINES = 50  # at each end of a block
-_LOGINS = regex(LOGINS)
+_LOGINS = regex(OWN_LINES)
 _NUMBER = regex(r"\d+")
 
 

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator, Sequence
 
-from corotui.cluster.extent import belongs_to, lasting, moment
 from corotui.diagnosis.log_context.focus import LogFocus
 from corotui.diagnosis.log_context.novelty import NewLine
 from corotui.stack.logs.last_errors import explanatory_weight
@@ -78,13 +77,5 @@ def _is_aftermath(focus: LogFocus, item: NewLine) -> bool:
 
 
 def _is_aside(focus: LogFocus, item: NewLine) -> bool:
-    """True for a line of a healthy node, one long after the moment, or one of a failure that had ended before it."""
-    if focus.at is not None and item.line.at > focus.at + _LATE:
-        return True
-    if focus.nodes and {item.line.node, *item.other_nodes}.isdisjoint(focus.nodes):
-        return True
-    for trouble in focus.earlier_troubles:
-        has_ended = focus.at is not None and trouble.until < focus.at
-        if has_ended and belongs_to(moment(item.line.at), lasting(trouble.since, trouble.until)):
-            return True
-    return False
+    """True for a line long after the moment."""
+    return focus.at is not None and item.line.at > focus.at + _LATE

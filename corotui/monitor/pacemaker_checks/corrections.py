@@ -47,7 +47,7 @@ class Correction:
 def correction(view: PacemakerView, resource: Resource) -> Correction:
     """Return what to correct. Without the logs, there are steps only if the exit reason leads to a parameter."""
     # Probes come last. They also run on the nodes from which the resource is banned, which often lack its software.
-    failures = sorted(view.present_failures(resource), key=lambda failure: (failure.task == PROBE, failure.at))
+    failures = sorted(view.last_fault(resource), key=lambda failure: failure.task == PROBE)
     if not failures:
         return Correction()
     alike = [item for item in failures if (item.task, item.exit_code) == (failures[0].task, failures[0].exit_code)]

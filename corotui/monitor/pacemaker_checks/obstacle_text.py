@@ -101,7 +101,9 @@ def clauses(obstacles: Sequence[Obstacle]) -> list[str]:
     groups: dict[tuple[object, ...], list[Obstacle]] = {}
     for obstacle in obstacles:
         detail = obstacle.detail
-        if obstacle.failure is not None:  # the nodes may have logged different lines beside the same exit reason
+        if (
+            obstacle.failure is not None and detail
+        ):  # the nodes may have logged different lines beside the same exit reason
             detail = _without_numbers(stated_reason(obstacle.failure) or detail)
         groups.setdefault((obstacle.kind, obstacle.subject, detail), []).append(obstacle)
     return [_clause(group) for group in groups.values()]
@@ -144,7 +146,8 @@ def _unmanaging_setting(obstacle: Obstacle) -> str:
 
 def obstacle_evidence(view: PacemakerView, resource: Resource, obstacles: Sequence[Obstacle]) -> tuple[Evidence, ...]:
     """Return the failures, rules and node attributes behind the obstacles."""
-    found = list(failure_evidence(view, resource, [item.failure for item in obstacles if item.failure]))
+    failures = [item.failure for item in obstacles if item.failure]
+    found = list(failure_evidence(view, resource, [item for item in failures if not view.is_of_earlier_fault(item)]))
     for obstacle in obstacles:
         if obstacle.constraint is not None and obstacle.constraint.rule not in ("", obstacle.detail):
             found.append(Evidence(f"{obstacle.constraint.name} has the rule {obstacle.constraint.rule}", source="CIB"))

@@ -5,7 +5,7 @@ from dataclasses import field
 from enum import IntEnum, auto
 
 from corotui.classes import dataclass
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import format_clock, format_list
 from corotui.monitor.pacemaker_checks.failures import as_logged, failure_reason, failure_verb, logged_messages
 from corotui.monitor.pacemaker_checks.loops import failure_count, loop_of
 from corotui.monitor.pacemaker_checks.view import Depth, PacemakerView
@@ -181,6 +181,9 @@ def failure_obstacle(
     task = "promotion" if failure.task == "promote" else failure.task
     subject = f"its {task} {failure_verb(failure)}{times}"
     reason = failure_reason(view, resource, failure)
+    if view.is_of_earlier_fault(failure):
+        subject = f"its {task} had already {failure_verb(failure)} at {format_clock(failure.at)}"
+        reason = ""
     limit = view.config(resource).migration_threshold
     if is_counted and limit <= count < INFINITY:
         reason = "; ".join(filter(None, (reason, f"the fail count has reached migration-threshold={limit}")))

@@ -170,6 +170,7 @@ def _unprotected(view: PacemakerView, resource: Resource, obstacles: tuple[Obsta
         why=why,
         evidence=obstacle_evidence(view, resource, obstacles),
         remedies=obstacle_remedies(view, resource, obstacles),
+        at=max((failure.at for failure in failures), default=None),
         basis=REPORTED if has_failover or is_replicated or recovers is not None else inferred(_SIMULATE),
     )
 
@@ -210,6 +211,7 @@ def _recovered(view: PacemakerView, resource: Resource) -> Finding | None:
         evidence=obstacle_evidence(view, resource, obstacles),
         remedies=(failure_remedy(view, resource, may_fail_again=is_current or failures[0].task != "monitor"),),
         breaks=services_of(view, [resource.name]) if is_ignored else (),  # nothing shows that it works again
+        at=None if is_ignored or resource.failed_on else failures[0].at,
         basis=REPORTED,
     )
 

@@ -15,10 +15,11 @@ from corotui.stack.pacemaker.resource_config import AgentAction, Dependency, Dep
 from corotui.stack.pacemaker.scheduler_output import SchedulerOutput
 from corotui.stack.pacemaker.services import is_connection, is_container
 from corotui.stack.pacemaker.status import Ban, Pacemaker, PacemakerNode
-from corotui.stack.pacemaker.values import INFINITY
+from corotui.stack.pacemaker.values import INFINITY, PROBE
 
 SLOW_ACTION = 10.0
 """Seconds after which an unfinished action is reported."""
+_CALM = 40.0  # seconds; Pacemaker tries the next node sooner, unless a stop is slow
 
 
 class Depth(Enum):
@@ -174,6 +175,24 @@ class PacemakerView:
             if failure is latest or is_used_up or not (works or has_moved):
                 present.append(failure)
         return present
+
+    def is_of_earlier_fault(self, failure: AgentAction) -> bool:
+        """True if a calm time lies between a failure and a later one of its resource.
+
+        Without a cleanup, it still keeps the resource off its node. But nothing has tested its cause since.
+        """
+        others = [item for item in self._failures.get(failure.resource, ()) if item.task != PROBE]
+        ended = failure.at + failure.seconds
+        for later in sorted(others, key=lambda item: item.at):
+            if later.at - later.seconds - ended > _CALM:
+                return True
+            ended = max(ended, later.at + later.seconds)
+        return False
+
+    def last_fault(self, resource: Resource) -> list[AgentAction]:
+        """Return the present failures without those of earlier faults, oldest first."""
+        failures = [failure for failure in self.present_failures(resource) if not self.is_of_earlier_fault(failure)]
+        return sorted(failures, key=lambda failure: failure.at)
 
     def will_start(self, resource: Resource) -> bool:
         """True if the scheduler starts a stopped resource. Its recorded failures are then no obstacle."""

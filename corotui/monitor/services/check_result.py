@@ -5,6 +5,7 @@ from dataclasses import field
 from enum import StrEnum
 
 from corotui.classes import dataclass
+from corotui.cluster.dataclass_json import NOT_STORED
 from corotui.stack.pacemaker.services import PacemakerService, ServiceState
 
 
@@ -36,6 +37,7 @@ class ServiceCheckResult:
     """The URL or the command, without the parts that may be secret."""
     at: float | None = field(default=None, compare=False)
     """When the check ended, in Unix seconds by this machine's clock; None if it has not run."""
+    began: float | None = field(default=None, compare=False, metadata=NOT_STORED)
 
 
 def failing_services(results: Iterable[ServiceCheckResult]) -> frozenset[str]:

@@ -42,7 +42,8 @@ async def run_check(service: str, check: str, node: str, shell: OpenShell) -> Se
     if outcome is CheckOutcome.FAILED and time.monotonic() - began < TIME_LIMIT / 2:
         await asyncio.sleep(_PAUSE)
         outcome, error = await _attempt(service, check, node, shell)
-    return ServiceCheckResult(service, outcome, node, error, describe_check(check), time.time())
+    now = time.time()
+    return ServiceCheckResult(service, outcome, node, error, describe_check(check), now, now - time.monotonic() + began)
 
 
 async def _attempt(service: str, check: str, node: str, shell: OpenShell) -> tuple[CheckOutcome, str]:

@@ -20,6 +20,7 @@ _TEMPLATES: Mapping[Kind, str] = {
     Kind.FILE_CHANGED: "{detail} changed",
     Kind.ERROR_MESSAGE: "logged: {detail}",
     Kind.COROTUI_CHANGE: "corotui change by {user}: {action}",
+    Kind.COROTUI_STEP: "corotui began to {action} {unit}",
     Kind.COROTUI_FIX: "corotui fix by {user}: {action}",
     Kind.FAILOVER_TEST: "failover test by {user}: {action}",
     Kind.UNIT_STARTING: "systemd began to start {unit}",

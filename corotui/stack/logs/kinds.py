@@ -18,7 +18,8 @@ class LogKind(StrEnum):
     PACKAGE_CHANGED = "package-changed"  # action, unit (the package), detail (the versions)
     FILE_CHANGED = "file-changed"  # detail (the path)
     ERROR_MESSAGE = "error-message"  # detail; any line that `corotui.stack.logs.last_errors` has selected
-    COROTUI_CHANGE = "corotui-change"  # user, action ("begin", "reboot" or "end")
+    COROTUI_CHANGE = "corotui-change"  # user, action ("begin", "reboot" or "end"), detail (if it logs its steps)
+    COROTUI_STEP = "corotui-step"  # action ("stop"), unit (the daemon)
     COROTUI_FIX = "corotui-fix"  # user, action (the finding's code), seconds (of the fix), detail (the diagnosis)
     FAILOVER_TEST = "failover-test"  # user, action (the case), target (unless the fault is on no single node)
     UNIT_STARTING = "unit-starting"  # unit

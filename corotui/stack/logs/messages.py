@@ -122,7 +122,12 @@ _SUDO = (
 )
 
 _COROTUI = (
-    _Row(Kind.COROTUI_CHANGE, "corotui change", r"corotui change: (?P<action>\w+), user (?P<user>\S+)"),
+    _Row(
+        Kind.COROTUI_CHANGE,
+        "corotui change",
+        r"corotui change: (?P<action>\w+), user (?P<user>\S+)(?P<detail> \(its steps follow\))?",
+    ),
+    _Row(Kind.COROTUI_STEP, "corotui step", r"corotui step: (?P<action>stop) (?P<unit>corosync|pacemaker)"),
     _Row(
         Kind.COROTUI_FIX,
         "corotui fix",

@@ -11,6 +11,7 @@ from corotui.cluster.finding_codes import Urgency, row_of
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.advise.safe_steps import prevents_start
+from corotui.diagnosis.doctor.assess.assessment import recency
 from corotui.diagnosis.doctor.checks.dead_nodes import objections_to_declaring
 from corotui.diagnosis.doctor.checks.instability import LINK_FLAPS
 from corotui.diagnosis.doctor.checks.shutdown import SHUTDOWN_BLOCKED
@@ -51,6 +52,7 @@ def guide(context: DiagnosisContext, findings: Sequence[Finding], health: Health
     candidates = [finding for finding in findings if _has_step(finding, is_healthy=is_healthy)]
     if any(finding.role is Role.PROBLEM for finding in findings):
         candidates = [finding for finding in candidates if finding.role is not Role.RISK]
+    candidates = _without_overtaken(candidates, findings)
     is_forced = any(finding.code == QUORUM_FORCED for finding in findings)
     may_be_split = bool(objections_to_declaring(context))
     urgency = partial(_urgency, is_forced=is_forced, is_quorate=context.ring.quorate, may_be_split=may_be_split)
@@ -84,6 +86,20 @@ def guide(context: DiagnosisContext, findings: Sequence[Finding], health: Health
         if is_loop and not finding.remedies[0].is_automatic:
             return Guidance(outage, finding)
     return Guidance(outage, awaited=awaited)
+
+
+def _without_overtaken(candidates: Sequence[Finding], findings: Sequence[Finding]) -> list[Finding]:
+    """Leave out the steps for an event and its effects if something is broken now, or has happened later."""
+    by_key = {finding.key: finding for finding in findings}
+    roots = [by_key.get(finding.cause or finding.key, finding) for finding in candidates]
+    latest = max((recency(root) for root in roots if root.role is Role.PROBLEM), default=0.0)
+    later_events = [finding.at for finding in findings if finding.at is not None]
+    kept = []
+    for finding, root in zip(candidates, roots, strict=True):
+        is_past = root.may_be_over and root.is_dormant and root.at is not None and root.at < max(later_events)
+        if root.at is None or (root.at >= latest and not is_past):
+            kept.append(finding)
+    return kept
 
 
 def _is_up_to_operator(finding: Finding, urgency: Urgency) -> bool:

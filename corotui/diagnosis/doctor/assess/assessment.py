@@ -16,6 +16,8 @@ It is that of `svcs -x` on illumos, which follows unmet dependencies to their ro
    must know of it or act on it: a split, the loss of quorum, a fencing, a failed probe and an incident. It also stays
    if it has a specific fix, and its cause has none.
 7. Harm that continues comes first. Then come the errors, each cause before what depends on it, and then the rest.
+8. The present outranks the past. A problem whose subject works at the moment, such as a loop between two rounds or a
+   failure from which a service has moved away, follows what is broken now. Of those, the latest comes first.
 
 `diagnose.py` shows where the linking stands among the other steps.
 """
@@ -23,6 +25,7 @@ It is that of `svcs -x` on illumos, which follows unmet dependencies to their ro
 from collections.abc import Container, Iterable, Sequence
 from dataclasses import replace
 from functools import cache
+from math import inf
 
 from corotui.cluster.finding import Finding, FindingKey, Remedy, Severity
 from corotui.cluster.finding_codes import part_of
@@ -94,6 +97,7 @@ _SYMPTOMS = frozenset(
 )
 """The parts whose failure is itself something that does not work. The other parts are only settings."""
 _STAY_AS_EFFECTS = frozenset({Part.UNITY, Part.QUORUM, Part.FENCING, Part.SERVICE})
+_AFTERMATH = 30.0  # seconds in which a later event can be the effect of an earlier one
 _ROLE_ORDER = (Role.PROBLEM, Role.EFFECT, Role.RISK, Role.PAST)
 
 
@@ -126,7 +130,26 @@ def assess_findings(findings: Iterable[Finding], *, keeps_all: bool = False) -> 
         may_hide_effects = finding.role is not None and bool(_broken_by(finding))
         if index not in explained and not may_hide_effects:
             without_effect.add(finding.key)
-    return sorted(_behind_present_problems(assessed, without_effect), key=_position)
+    return _present_first(sorted(_behind_present_problems(assessed, without_effect), key=_position))
+
+
+def _present_first(findings: Sequence[Finding]) -> list[Finding]:
+    """Return the findings with the problems in the order of `recency`. The other findings keep their places."""
+    problems = [finding for finding in findings if finding.role is Role.PROBLEM]
+    if all(finding.at is None for finding in problems):
+        return list(findings)
+    ordered = iter(sorted(problems, key=recency, reverse=True))
+    return [next(ordered) if finding.role is Role.PROBLEM else finding for finding in findings]
+
+
+def recency(finding: Finding) -> float:
+    """Return when a problem last broke something. It is infinite for one that does so now."""
+    if finding.at is not None:
+        return finding.at
+    is_setting = bool(finding.remedies) and finding.remedies[0].is_decision
+    if is_setting and finding.severity is not Severity.ERROR:
+        return -inf  # a node can be in standby for weeks, and must not hide the failures of that time
+    return inf
 
 
 def _behind_present_problems(findings: Sequence[Finding], without_effect: Container[FindingKey]) -> Sequence[Finding]:
@@ -136,12 +159,16 @@ def _behind_present_problems(findings: Sequence[Finding], without_effect: Contai
     for finding in findings:
         is_minor = finding.may_be_over and finding.severity is Severity.WARNING
         if is_minor and finding.role is Role.PROBLEM and finding.key in without_effect:
-            waiting.append(replace(finding, role=Role.RISK, is_dormant=True))
+            waiting.append(finding)
         else:
             others.append(finding)
-    if any(finding.role is Role.PROBLEM for finding in others):
-        return [*others, *waiting]
-    return findings
+    # A failure from which the cluster has recovered is only a note, but it is what the operator asks about.
+    times = [inf if item.at is None else item.at for item in others if item.role is Role.PROBLEM or item.at is not None]
+    latest = max(times, default=-inf)
+    for finding in waiting:
+        is_overtaken = latest > (finding.at or 0.0) + _AFTERMATH
+        others.append(replace(finding, role=Role.RISK, is_dormant=True) if is_overtaken else finding)
+    return others
 
 
 def explains(cause: Finding, effect: Finding) -> bool:

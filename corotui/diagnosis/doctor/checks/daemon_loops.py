@@ -35,21 +35,27 @@ def daemon_loops(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Find
         ends = _ongoing_series(node, daemon)
         if not ends:
             continue
-        if has_stopped_timer(node, daemon):
+        if has_lost_its_job(node, daemon):
             return
         finding = _crash_loop(node, ends) if ends[-1].status else _stop_loop(node, ends)
         if finding is not None:
-            yield replace(finding, disturbs=disturbed_by_node(context, node.name))
+            # Between two rounds, nothing is broken.
+            at = None if context.is_outside_ring(node.name) or node.is_down else ends[-1].at - node.clock_offset
+            yield replace(finding, disturbs=disturbed_by_node(context, node.name), at=at)
             return
 
 
-def has_stopped_timer(node: NodeEvidence, daemon: str) -> bool:
-    """True if a timer kept restarting the daemon, and has been stopped since."""
+def has_lost_its_job(node: NodeEvidence, daemon: str) -> bool:
+    """True if a timer or a cron job kept restarting the daemon, and has been stopped or removed since."""
     ends = _ongoing_series(node, daemon)
     if not ends or ends[-1].status:
         return False
     job = _common_job(node, ends[-_COMPARED:])
-    return job is not None and node.runs.stopped_timers.get(job.unit, -inf) >= _requested_at(node, ends[-1])
+    if job is None:
+        return False
+    if job.unit:
+        return node.runs.stopped_timers.get(job.unit, -inf) >= _requested_at(node, ends[-1])
+    return job.command in node.runs.removed_jobs
 
 
 def _ongoing_series(node: NodeEvidence, daemon: str) -> list[DaemonEnd]:

@@ -163,6 +163,7 @@ def _flapping_link(context: DiagnosisContext, link: FlappingLink) -> Finding:
         breaks=subjects_on([finding.node or "" for finding in down_now], Part.INTERFACE),
         links=() if link.link is None else (link.link,),
         may_be_over=severity is not Severity.ERROR,
+        at=None if link.failures[-1].seconds is None or severity is Severity.ERROR else link.failures[-1].at,
         basis=REPORTED,
     )
 

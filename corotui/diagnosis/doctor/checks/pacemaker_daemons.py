@@ -9,7 +9,7 @@ from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import excerpt, format_age, format_list
 from corotui.conf.document import running_nodes
 from corotui.diagnosis.doctor.checks.shared.remedies import WAIT_FOR_PACEMAKER, enable_pacemaker
-from corotui.diagnosis.doctor.collect.context import DiagnosisContext
+from corotui.diagnosis.doctor.collect.context import DiagnosisContext, logged_at
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence, pacemaker_name
 from corotui.monitor.pacemaker_checks.codes import NOT_JOINED, STOPPED
 from corotui.monitor.pacemaker_checks.host import PacemakerHost
@@ -24,6 +24,7 @@ from corotui.stack.pacemaker.values import parse_seconds
 
 _JOIN_TIME = 45  # seconds; the first election of a DC takes 20 s
 _REJOIN_TIME = 25  # seconds; a node normally joins an elected DC in a few seconds
+_CALM = 30.0  # seconds without a warning
 _MAX_QUOTE = 200  # characters
 _LEVEL = regex(r"^\s*(crit|error|warning|notice|emerg): ")
 _START_FAILED = "Failed to start "  # systemd's last line about a start job that failed
@@ -35,7 +36,7 @@ _KNOWN_ERRORS = {
         "Install the same Pacemaker version as on the other nodes. An older node cannot rejoin an upgraded cluster.",
     ),
     LogKind.NODE_NAME_CONFLICT: ("two node names have the same node ID", _RESTORE_NAME),
-    LogKind.DISK_FULL: ("a file system is full", "Free some space, then restart Pacemaker."),
+    LogKind.DISK_FULL: ("a file system was full", "If `df` still shows that, free some space. Then restart Pacemaker."),
     LogKind.FILE_INACCESSIBLE: (
         "it cannot access a file",
         "Give the user hacluster and the group haclient access to /var/lib/pacemaker, then restart Pacemaker.",
@@ -112,7 +113,7 @@ def _loaded_name(node: NodeEvidence, node_id: int | None) -> str:
 
 def logged_reason(host: PacemakerHost) -> DaemonReason | None:
     """Return the reason in the log of Pacemaker's last run; None if it was stopped on request or logged no error."""
-    kinds = {text: _kind_of(text) for text in map(message_of, host.log)}
+    kinds = {text: _kind_of(text) for text in map(message_of, _lines_of_last_fault(host))}
     # Pacemaker 2.1 logs an error at every stop in maintenance mode, which is meant to leave the resources running.
     severe = [text for text, kind in kinds.items() if _is_severe(text) and kind is not LogKind.RESOURCES_LEFT_RUNNING]
     if _was_stopped(host):  # an error during a requested stop is not its cause
@@ -135,6 +136,19 @@ def logged_reason(host: PacemakerHost) -> DaemonReason | None:
     if host.uptime is None and _has_failed(host):  # systemd's retries have displaced the error; the survey finds it
         return DaemonReason("its service failed", advice, may_be_over=True)
     return None
+
+
+def _lines_of_last_fault(host: PacemakerHost) -> Sequence[str]:
+    """Return the log since its last calm time. A run that went on quietly after an error has survived that error."""
+    lines = list(host.log)
+    # A daemon that is running has no last words, so its last error stands for them.
+    while host.uptime is not None and lines and not _is_severe(message_of(lines[-1])):
+        lines.pop()
+    times = list(map(logged_at, lines))
+    for position in reversed(range(1, len(lines))):
+        if times[position - 1] and times[position] - times[position - 1] > _CALM:
+            return host.log[position:]
+    return host.log
 
 
 def known_reason(errors: Sequence[str]) -> DaemonReason | None:
@@ -254,7 +268,7 @@ def _join_test(node: NodeEvidence) -> str:
 
 def _finding(node: NodeEvidence, code: str, what: str, reason: DaemonReason) -> Finding:
     host = node.pacemaker_host or PacemakerHost()
-    messages = dict.fromkeys(message_of(line).strip() for line in host.log)
+    messages = dict.fromkeys(message_of(line).strip() for line in _lines_of_last_fault(host))
     current = [text for text in messages if host.uptime is None or _LEVEL.match(text)]
     errors = [text for text in current if text.startswith(("crit", "error"))] or current[-3:]
     evidence = [Evidence(text, node.name, "journal") for text in errors[:4]]

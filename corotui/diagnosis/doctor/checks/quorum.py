@@ -30,7 +30,7 @@ from corotui.cluster.phrasing import format_clock, format_count, format_datetime
 from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.assess.assessment import assess_findings
 from corotui.diagnosis.doctor.checks.daemon import unit_changes
-from corotui.diagnosis.doctor.checks.daemon_loops import has_stopped_timer
+from corotui.diagnosis.doctor.checks.daemon_loops import has_lost_its_job
 from corotui.diagnosis.doctor.checks.dead_nodes import WAITS_FOR_ALL
 from corotui.diagnosis.doctor.checks.qnetd import with_host_state
 from corotui.diagnosis.doctor.checks.shared.remedies import reload_remedy
@@ -251,6 +251,7 @@ def scheduling_pause(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
         remedies=(Remedy("remove the cause of the pause", manual=manual),),
         is_dormant=_has_left_since(context, node.name, paused_at),
         may_be_over=node.now - at / 1000 > _AFTERMATH,
+        at=paused_at,
         basis=basis,
     )
 
@@ -296,7 +297,7 @@ def repeated_restarts(context: DiagnosisContext) -> Iterator[Finding]:
         recent = [at for at in times if max(times) - at < _RESTART_WINDOW]
         if node.is_down and not exited_recently(node):
             continue  # the node stayed down, which `daemon-stopped` reports
-        if has_stopped_timer(node, "corosync"):
+        if has_lost_its_job(node, "corosync"):
             continue
         if _has_certain_fault(context, name):
             continue  # it either explains the departures, or has followed them
@@ -321,6 +322,7 @@ def repeated_restarts(context: DiagnosisContext) -> Iterator[Finding]:
                 breaks=(Subject(Part.MEMBERSHIP, name),) if context.is_outside_ring(name) else (),
                 disturbs=disturbed_by_node(context, name),
                 overdue_in=overdue_in(recent, node.view.taken_at),
+                at=None if context.is_outside_ring(name) else max(recent),
                 basis=basis,
             )
 

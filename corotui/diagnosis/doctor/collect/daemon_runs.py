@@ -11,7 +11,7 @@ from corotui.patterns import regex
 from corotui.ssh.remote_script import MISSING_SECTION, OutputSection
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
-from corotui.stack.logs.own_changes import change_in_progress
+from corotui.stack.logs.own_changes import change_in_progress, is_own_stop
 from corotui.stack.logs.recognize import message_event
 
 RUNS_SECTION = r"""
@@ -25,6 +25,25 @@ unit_lines() {
         /^MESSAGE=/ { text = substr($0, 9) }
         END { finish() }'
 }
+# tested_jobs: mark each job. Repeat a cron job as "removed" if no crontab has its command any longer. cron logs a
+# command without the part after "%", and without backslashes.
+tested_jobs() {
+    local line wanted ignored tables
+    # Each distribution lacks some of these paths. Debian's cron ignores a file in cron.d whose name has a period.
+    ignored='*~'
+    [ ! -e /etc/debian_version ] || ignored='*[.~]*'
+    tables=$(accepting 1 limit 3 find -L /etc/crontab /etc/cron.d /var/spool/cron -maxdepth 2 -type f \
+        ! -path "/etc/cron.d/$ignored" -exec cat {} + 2>/dev/null)
+    [ $? -le 1 ] || { sed 's/^/job /'; return; }
+    while IFS= read -r line; do
+        printf 'job %s\n' "$line"
+        case $line in *" CMD ("*) ;; *) continue ;; esac
+        wanted=${line#*" CMD ("}
+        wanted=${wanted%")"}
+        printf '%s\n' "$tables" | grep -v '^[[:space:]]*#' | grep -qF -e "${wanted%%[%\\]*}" ||
+            printf 'removed job %s\n' "$line"
+    done
+}
 # The other queries run only after a daemon has ended twice.
 daemon_runs() {
     [ -d /run/systemd/system ] || return 127
@@ -35,8 +54,8 @@ daemon_runs() {
     case $runs in *"service Stopping "*"service Start"*"service Stopping "*)
         for at in $(printf '%s\n' "$runs" | awk '$3 == "Stopping" && !seen[$1]++ { print $1 }' | tail -n 8); do
             unit_lines --since="@$((at - 5))" --until="@$((at + 1))" _PID=1 + _UID=0 _COMM=cron _COMM=crond |
-                grep -E '^[0-9]+ (- .* CMD |[^ ]*\.service Start)' | sed 's/^/job /'
-        done
+                grep -E '^[0-9]+ (- .* CMD |[^ ]*\.service Start)'
+        done | tested_jobs
         unit_lines --since="@$at" _PID=1 | grep -E '^[0-9]+ [^ ]*\.timer St' | tail -n 100 | sed 's/^/switch /'
         accepting 1 limit 3 systemctl show -p Id -p Unit -- '*.timer' | sed 's/^/timer /' ;;
     esac
@@ -73,7 +92,7 @@ class DaemonEnd:
     status: str = ""
     """How the process has ended, such as "code=killed, status=9/KILL". Empty for a stop by systemd."""
     by_corotui: bool = False
-    """True for a stop while a change by corotui was in progress on the node."""
+    """True for a stop that was a step of a change by corotui."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,6 +117,8 @@ class DaemonRuns:
     """The lines before the last crash of each daemon."""
     stopped_timers: Mapping[str, float] = frozendict()
     """When the timer with a unit's name was stopped, if that was since the last stop of a daemon."""
+    removed_jobs: tuple[str, ...] = ()
+    """The commands of the cron jobs among `jobs` that no crontab has now."""
 
 
 def parse_daemon_runs(sections: Mapping[str, OutputSection]) -> DaemonRuns:
@@ -112,6 +133,7 @@ def parse_daemon_runs(sections: Mapping[str, OutputSection]) -> DaemonRuns:
         _timers(lines),
         {daemon: tuple(log) for daemon, log in logs.items()},
         _stopped_timers(lines),
+        _removed_jobs(lines),
     )
 
 
@@ -119,9 +141,10 @@ def _ends(lines: Sequence[str]) -> Iterator[DaemonEnd]:
     started: dict[str, float] = {}
     ended = set()
     previous = None
-    following = deque(filter(None, map(_own_change, lines)))
+    following = deque(filter(None, (_own_line(line, LogKind.COROTUI_CHANGE) for line in lines)))
+    steps = list(filter(None, (_own_line(line, LogKind.COROTUI_STEP) for line in lines)))
     for line in lines:
-        if _own_change(line):
+        if _own_line(line, LogKind.COROTUI_CHANGE):
             previous = following.popleft()
         match = _RUN.fullmatch(line)
         if match is None:
@@ -137,16 +160,16 @@ def _ends(lines: Sequence[str]) -> Iterator[DaemonEnd]:
             started[daemon] = at
         elif event.kind in (LogKind.UNIT_STOPPING, LogKind.UNIT_DIED) and daemon not in ended:
             ended.add(daemon)  # a daemon that fails during its stop has still been stopped
-            is_changing = change_in_progress(at, previous, following) is not None
-            by_corotui = is_changing and event.kind is LogKind.UNIT_STOPPING
+            change = change_in_progress(at, previous, following)
+            by_corotui = event.kind is LogKind.UNIT_STOPPING and change is not None and is_own_stop(at, change, steps)
             yield DaemonEnd(daemon, at, started.pop(daemon, None), event.detail, by_corotui)
 
 
-def _own_change(line: str) -> LogEvent | None:
-    """Return the event if this is a line with which corotui's lock announces a change."""
+def _own_line(line: str, kind: LogKind) -> LogEvent | None:
+    """Return the event if corotui has logged this line, and it is of that kind."""
     match = _OWN_LINE.fullmatch(line)
     event = message_event("corotui", match[2], at=float(match[1])) if match else None
-    if event is None or event.kind is not LogKind.COROTUI_CHANGE:
+    if event is None or event.kind is not kind:
         return None
     return event
 
@@ -157,6 +180,13 @@ def _jobs(lines: Sequence[str]) -> Iterator[StartedJob]:
             yield StartedJob(float(match[1]), unit=match[2])
         elif known := _DAEMON_COMMAND.search(match[3]) or _PROGRAM.search(match[3]):
             yield StartedJob(float(match[1]), command=redact(known[0]))
+
+
+def _removed_jobs(lines: Sequence[str]) -> tuple[str, ...]:
+    """Two jobs can have the same `command`, which lacks their arguments. It stays while one of them does."""
+    removed = {line.removeprefix("removed ") for line in lines if line.startswith("removed job ")}
+    remaining = {job.command for job in _jobs([line for line in lines if line not in removed])}
+    return tuple(sorted({job.command for job in _jobs(sorted(removed))} - remaining))
 
 
 def _timers(lines: Sequence[str]) -> dict[str, str]:

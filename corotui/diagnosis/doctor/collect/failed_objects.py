@@ -148,7 +148,7 @@ def _daemon_subject(daemon: str, nodes: Sequence[NodeEvidence]) -> FindingSubjec
 def _resource_subject(context: DiagnosisContext, view: PacemakerView, finding: Finding) -> FindingSubject:
     members = view.members(finding.place)
     resource = next((member for member in members if view.failures(member)), members[0])
-    failures = sorted(view.present_failures(resource), key=lambda failure: failure.at)
+    failures = view.last_fault(resource)
     config = view.config(resource)
     names = (resource.name, *resource.parents, *(location.name for location in view.locations(resource)))
     by_name = {pacemaker_name(node, view.state): node.name for node in context.nodes}
