@@ -107,6 +107,7 @@ SETUP_OBSTACLES = frozenset(
 """These errors stop a set-up before it installs anything, unless the operator allows them."""
 RESTARTS = "restarts"
 """Finding code for a corosync that keeps restarting."""
+PACEMAKER_RESTARTS = "pacemaker-restarts"
 RUNNING_CLUSTER = "running-cluster"
 """Code of the finding, and of the refusal, that a node is a member of another cluster."""
 SAMPLE_RUNNING = "corosync-sample-running"

@@ -21,6 +21,7 @@ from corotui.diagnosis.incidents.background import (
 )
 from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.model import Incident, IncidentReport, Unknown, UnknownKind
+from corotui.diagnosis.incidents.resources import waited_seconds
 from corotui.errors import CorotuiError
 from corotui.ssh.fanout import Shells
 from corotui.ssh.remote_script import JOURNAL_RESPONDS, MISSING_SECTION, FramedScript, OutputSection
@@ -30,6 +31,7 @@ from corotui.stack.logs.model import JOURNAL, LogLine
 from corotui.stack.pacemaker.query import fetch_cib
 from corotui.stack.pacemaker.resource_config import ResourceConfig
 
+_ROUNDING = 2.0  # seconds
 _MAX_WAITING_NODES = 3  # more nodes add little to show that an error is shared
 _SCRIPT = FramedScript(
     JOURNAL_RESPONDS
@@ -89,7 +91,12 @@ async def _complete(
         request = ("daemon_log", daemon, DAEMON_TAGS[daemon][0])
     else:
         request = ("resource_log", trigger.subject, *config.log_arguments)
-    period = [f"{at:.0f}" for at in error_period(index, incident)]
+    since, until = error_period(index, incident)
+    if not daemon and trigger.action == "monitor" and config.monitor_interval:
+        # The previous monitor has succeeded, so what was logged before it belongs to an earlier fault.
+        ran_at = trigger.at + index.clocks.at(trigger.node, trigger.at) - waited_seconds(trigger.evidence[-1])
+        since = max(since, ran_at - config.monitor_interval - _ROUNDING)
+    period = [f"{since:.0f}", f"{until:.0f}"]
     waits = dict(list(waiting_periods(index, incident).items())[:_MAX_WAITING_NODES])
     section, *of_services = await asyncio.gather(
         _read(shells, trigger.node, request[0], *period, *request[1:]),

@@ -57,7 +57,8 @@ class LogFocus:
         calm_since = self._calm_since(at - _AFTERMATH)
         if calm_since <= at - 2 * LEAD:  # the repair of a fault can follow its last failure by minutes
             return at - LEAD
-        return min(max(calm_since, at - SHORT_LEAD), at - 1)
+        unnoticed = max((config.monitor_interval for config in self.resources), default=0.0) + _AFTERMATH
+        return min(max(calm_since, at - min(LEAD, max(SHORT_LEAD, unnoticed))), at - 1)
 
     def _last_moment(self, at: float) -> float:
         """Return the last time whose lines can be about the fault that began at a time, and not about the next one."""

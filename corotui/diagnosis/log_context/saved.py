@@ -18,7 +18,7 @@ from corotui.diagnosis.incidents.model import Incident
 from corotui.diagnosis.log_context.focus import LogFocus
 from corotui.diagnosis.log_context.incidents import incident_focus, is_unexplained
 from corotui.diagnosis.log_context.kinds import OWN_LINES
-from corotui.diagnosis.log_context.novelty import USUAL_PERIOD, LogSample, NewLine
+from corotui.diagnosis.log_context.novelty import UNKNOWN_NODE, USUAL_PERIOD, LogSample, NewLine
 from corotui.diagnosis.log_context.result import LogExcerpt, Omission, OmissionKind, new_lines_of
 from corotui.monitor.model import LoggedLine
 from corotui.patterns import regex
@@ -37,7 +37,7 @@ _MIN_BASELINE = 600.0
 _MAX_BLOCKS = 3  # of one file, on each side of the moment
 _MAX_LINES = 400_000  # of all files
 _PROBED_LINES = 50  # at each end of a block
-_LOGINS = regex(OWN_LINES)
+_OWN_LINES = regex(OWN_LINES)
 _NUMBER = regex(r"\d+")
 
 
@@ -171,11 +171,11 @@ class _Sampler:
         parsed = parse_line(text)
         if parsed is not None and parsed.host:
             stamp, host, program, message = parsed.stamp, parsed.host, parsed.program, parsed.text
-            if _LOGINS.search(f"{program} {message}") or (program == "systemd" and parsed.pid not in (None, 1)):
+            if _OWN_LINES.search(f"{program} {message}") or (program == "systemd" and parsed.pid not in (None, 1)):
                 return None
         elif found := find_stamp(text):
             stamp, host, program, message = found.stamp, node_of(place.path), f"/{place.path.name}", text
         else:
             return None
-        clock = self._clocks.get(comparable_name(host)) or _Clock(host or "?", self._usual_clock.utc_offset)
+        clock = self._clocks.get(comparable_name(host)) or _Clock(host or UNKNOWN_NODE, self._usual_clock.utc_offset)
         return LoggedLine(clock.time_of(stamp, self._at), clock.node, message, program)

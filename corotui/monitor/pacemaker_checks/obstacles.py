@@ -193,6 +193,13 @@ def failure_obstacle(
     return Obstacle(ObstacleKind.FAILURE, failure.node, subject, reason, failure=failure)
 
 
+def latest_first(view: PacemakerView, obstacles: Sequence[Obstacle]) -> tuple[Obstacle, ...]:
+    """Return the obstacles in their order, but with the failures of earlier faults last."""
+    return tuple(
+        sorted(obstacles, key=lambda item: item.failure is not None and view.is_of_earlier_fault(item.failure))
+    )
+
+
 def _failures(view: PacemakerView, resource: Resource, node: str) -> Iterator[Obstacle]:
     count = view.cib.fail_counts.get(resource.name, {}).get(node, 0)
     limit = view.config(resource).migration_threshold

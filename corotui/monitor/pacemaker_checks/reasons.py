@@ -17,6 +17,7 @@ from corotui.monitor.pacemaker_checks.obstacles import (
     ObstacleKind,
     attribute_source,
     failure_obstacle,
+    latest_first,
     loop_obstacles,
     promotion_obstacles,
     start_obstacles,
@@ -70,11 +71,7 @@ def explain(view: PacemakerView, resource: Resource, visited: tuple[str, ...] = 
     if host := follow(_hosts(view, resource)):
         return host
     by_node = _obstacles_by_node(view, resource)
-
-    def position(obstacle: Obstacle) -> tuple[ObstacleKind, bool]:
-        return obstacle.kind, obstacle.failure is not None and view.is_of_earlier_fault(obstacle.failure)
-
-    obstacles = tuple(sorted((found[0] for found in by_node if found), key=position))
+    obstacles = latest_first(view, sorted((found[0] for found in by_node if found), key=lambda obstacle: obstacle.kind))
     if not obstacles or not all(by_node) or view.will_start(resource):
         return follow(_needed(view, resource)) or _without_obstacle(view, resource, obstacles)
     if not any(obstacle.kind is ObstacleKind.FAILURE for obstacle in obstacles):

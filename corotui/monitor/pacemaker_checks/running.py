@@ -16,7 +16,13 @@ from corotui.monitor.pacemaker_checks.obstacle_text import (
     obstacle_evidence,
     obstacle_remedies,
 )
-from corotui.monitor.pacemaker_checks.obstacles import Obstacle, ObstacleKind, failure_obstacle, health_obstacles
+from corotui.monitor.pacemaker_checks.obstacles import (
+    Obstacle,
+    ObstacleKind,
+    failure_obstacle,
+    health_obstacles,
+    latest_first,
+)
 from corotui.monitor.pacemaker_checks.outages import basis_of, code_of, is_active_twice, loop_finding
 from corotui.monitor.pacemaker_checks.placement import address_findings, misplaced_findings, read_only_findings
 from corotui.monitor.pacemaker_checks.reasons import explain, unmanaged_obstacle
@@ -146,6 +152,7 @@ def _orphan(view: PacemakerView, resource: Resource) -> Finding:
 
 
 def _unprotected(view: PacemakerView, resource: Resource, obstacles: tuple[Obstacle, ...]) -> Finding:
+    obstacles = latest_first(view, obstacles)
     reasons = describe(obstacles)
     recovers = view.scheduler.recovers.get(resource.name)
     has_failover = recovers or not all(alternatives(view, resource).values())

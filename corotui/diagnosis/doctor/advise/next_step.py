@@ -11,7 +11,7 @@ from corotui.cluster.finding_codes import Urgency, row_of
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.advise.safe_steps import prevents_start
-from corotui.diagnosis.doctor.assess.assessment import recency
+from corotui.diagnosis.doctor.assess.assessment import is_overtaken, recency
 from corotui.diagnosis.doctor.checks.dead_nodes import objections_to_declaring
 from corotui.diagnosis.doctor.checks.instability import LINK_FLAPS
 from corotui.diagnosis.doctor.checks.shutdown import SHUTDOWN_BLOCKED
@@ -93,10 +93,9 @@ def _without_overtaken(candidates: Sequence[Finding], findings: Sequence[Finding
     by_key = {finding.key: finding for finding in findings}
     roots = [by_key.get(finding.cause or finding.key, finding) for finding in candidates]
     latest = max((recency(root) for root in roots if root.role is Role.PROBLEM), default=0.0)
-    later_events = [finding.at for finding in findings if finding.at is not None]
     kept = []
     for finding, root in zip(candidates, roots, strict=True):
-        is_past = root.may_be_over and root.is_dormant and root.at is not None and root.at < max(later_events)
+        is_past = root.role is Role.RISK and is_overtaken(root, findings)
         if root.at is None or (root.at >= latest and not is_past):
             kept.append(finding)
     return kept

@@ -134,7 +134,15 @@ def assess_findings(findings: Iterable[Finding], *, keeps_all: bool = False) -> 
 
 
 def _present_first(findings: Sequence[Finding]) -> list[Finding]:
-    """Return the findings with the problems in the order of `recency`. The other findings keep their places."""
+    """Return the findings with the problems in the order of `recency`, and the overtaken warnings last."""
+
+    def is_old_news(finding: Finding) -> bool:
+        return finding.role in (Role.RISK, Role.PAST) and is_overtaken(finding, timed)
+
+    timed = [finding for finding in findings if finding.at is not None]
+    findings = sorted(
+        findings, key=lambda finding: (not _is_split(finding), finding.severity.rank, is_old_news(finding))
+    )
     problems = [finding for finding in findings if finding.role is Role.PROBLEM]
     if all(finding.at is None for finding in problems):
         return list(findings)
@@ -152,23 +160,26 @@ def recency(finding: Finding) -> float:
     return inf
 
 
-def _behind_present_problems(findings: Sequence[Finding], without_effect: Container[FindingKey]) -> Sequence[Finding]:
+def _behind_present_problems(findings: Sequence[Finding], without_effect: Container[FindingKey]) -> list[Finding]:
     """A pause that has ended, or a link that is up between its failures, must not outrank what is broken now."""
-    waiting = []
-    others = []
+    problems = [finding for finding in findings if finding.role is Role.PROBLEM and finding.at is None]
+    has_error = any(finding.severity is Severity.ERROR for finding in problems)
+    has_problem = any(not finding.may_be_over for finding in problems)
+    assessed = []
     for finding in findings:
-        is_minor = finding.may_be_over and finding.severity is Severity.WARNING
-        if is_minor and finding.role is Role.PROBLEM and finding.key in without_effect:
-            waiting.append(finding)
+        # The record of a failure has the cause of an outage, so only an error or a later event makes it a risk.
+        is_outranked = has_problem if finding.may_be_over else has_error and finding.at is not None
+        is_minor = finding.severity is Severity.WARNING and finding.key in without_effect
+        if is_minor and finding.role is Role.PROBLEM and (is_outranked or is_overtaken(finding, findings)):
+            assessed.append(replace(finding, role=Role.RISK, is_dormant=True))
         else:
-            others.append(finding)
-    # A failure from which the cluster has recovered is only a note, but it is what the operator asks about.
-    times = [inf if item.at is None else item.at for item in others if item.role is Role.PROBLEM or item.at is not None]
-    latest = max(times, default=-inf)
-    for finding in waiting:
-        is_overtaken = latest > (finding.at or 0.0) + _AFTERMATH
-        others.append(replace(finding, role=Role.RISK, is_dormant=True) if is_overtaken else finding)
-    return others
+            assessed.append(finding)
+    return assessed
+
+
+def is_overtaken(finding: Finding, findings: Iterable[Finding]) -> bool:
+    """True if a finding is about an event, and another one has followed too late to be its effect."""
+    return finding.at is not None and any((other.at or 0.0) > finding.at + _AFTERMATH for other in findings)
 
 
 def explains(cause: Finding, effect: Finding) -> bool:
@@ -297,13 +308,17 @@ def _position(finding: Finding) -> tuple[object, ...]:
     part = _part(finding)
     is_certain = finding.certain or part is Part.PATH  # the loss is proven, although its location is not
     return (
-        part is not Part.UNITY or finding.is_past,
+        not _is_split(finding),
         finding.severity.rank,
         _ROLE_ORDER.index(finding.role or Role.PROBLEM),
         _layer(part),
         not is_certain,
         part in (Part.OTHER, Part.AGREEMENT),  # views that differ usually agree again within seconds
     )
+
+
+def _is_split(finding: Finding) -> bool:
+    return _part(finding) is Part.UNITY and not finding.is_past
 
 
 def _layer(part: Part) -> int:

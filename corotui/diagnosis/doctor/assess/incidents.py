@@ -27,6 +27,7 @@ from corotui.diagnosis.incidents.model import (
     IncidentReport,
     TriggerKind,
 )
+from corotui.diagnosis.incidents.present import last_onset
 from corotui.diagnosis.incidents.text import cause_text, fencing_text, headline, short_cause, trigger_text
 from corotui.monitor.stability.model import MANY_FAILURES
 from corotui.monitor.stability.model import RECENT as LOSS_PERIOD
@@ -81,6 +82,7 @@ def incident_finding(incident: Incident, command: str = "") -> Finding:
         why=why,
         evidence=tuple(Evidence(fact, source="logs") for fact in facts[:_MAX_LISTED]),
         remedies=(Remedy("review the incident", privileged=False, manual=f"Run `{command}` for the details."),),
+        at=last_onset(incident),
         basis=REPORTED if is_certain else inferred(_COMPARE_TIMES),
     )
 
@@ -118,6 +120,8 @@ def with_incidents(findings: Sequence[Finding], incidents: Sequence[Incident], n
             explained.append(_explained(finding, incidents))
         elif finding.severity is not Severity.INFO:  # repeated losses are a problem of their own
             explained.append(finding)
+    if recent[-1] is not main:  # the latest failure is what the operator asks about
+        return (_recent_finding(recent[-1:]), _recent_finding(recent[:-1]), *explained)
     return (_recent_finding(recent), *explained)
 
 
@@ -144,7 +148,9 @@ def _onset_finding(incident: Incident) -> Finding:
     # The problem that explains the incident outranks the cause that the logs suggest.
     what = f"{headline(incident)} at {format_datetime(incident.result_at)}."
     finding = incident_finding(incident)
-    return replace(finding, what=what, why="", about=failed_subjects(incident), basis=finding.basis.without_test())
+    return replace(
+        finding, what=what, why="", at=None, about=failed_subjects(incident), basis=finding.basis.without_test()
+    )
 
 
 def _repeatedly_fenced_for_resources(incidents: Sequence[Incident], now: float) -> set[str]:

@@ -129,6 +129,9 @@ def _missing_path(
     missing = nodes[0].profile.get(key, "")
     if not missing or _has_other_error(errors, errno.ENOENT):
         return None
+    name = re.escape(path)
+    if any(re.search(rf"{name}(?::|\W{{1,3}}line )\d|line \d+ (?:of|in) \W?{name}", text) for text in errors):
+        return None  # the error is about a line of the file, so it was removed only afterwards
     # A program creates its own socket or PID file, but not always the directory. A URL also looks like a path.
     is_url = any(f":/{path}" in text for text in errors)
     if is_url or (missing == path and VOLATILE.search(path)):

@@ -8,7 +8,7 @@ from math import inf
 from corotui.cluster.basis import REPORTED, inferred
 from corotui.cluster.commands import command
 from corotui.cluster.extent import belongs_to, lasting, moment
-from corotui.cluster.finding import RESTARTS, Evidence, Finding, Remedy, Severity
+from corotui.cluster.finding import PACEMAKER_RESTARTS, RESTARTS, Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_clock
 from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.checks.shared.repetition import disturbed_by_node
@@ -19,7 +19,6 @@ from corotui.monitor.pacemaker_checks.failures import quotation
 from corotui.monitor.stability.recurrence import GRACE, is_overdue, overdue_in
 from corotui.stack.logs.failure_logs import DAEMON_TAGS, daemon_errors
 
-PACEMAKER_RESTARTS = "pacemaker-restarts"
 _NAMES = {"corosync": "corosync", "pacemaker": "Pacemaker"}
 _LONGEST_PAUSE = 1000.0  # seconds between two ends of a loop; a job may run every quarter of an hour
 _SHORT_PAUSE = 60.0  # seconds within which a second crash is a loop

@@ -81,7 +81,8 @@ def recent_errors(context: DiagnosisContext) -> Iterator[Finding]:
         first = group[0]
         what = f'{first.program} on {_nodes(group)} logged "{_quote(first)}" {format_age(first.age)} ago.'
         is_lasting = first.message is not None and first.message.is_lasting
-        yield _finding(Severity.WARNING if is_lasting else Severity.INFO, RECENT, what, group)
+        finding = _finding(Severity.WARNING if is_lasting else Severity.INFO, RECENT, what, group)
+        yield replace(finding, at=logged_extent(context, first).since) if is_lasting else finding
 
 
 def _may_still_apply(problem: LoggedProblem) -> bool:

@@ -240,6 +240,7 @@ def scheduling_pause(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
     basis = REPORTED
     if seconds <= 1:
         basis = inferred("Run `corotui why`. Such a short pause is a fault only if a token was lost at that time.")
+    is_over = node.now - at / 1000 > _AFTERMATH
     often = f" (the latest of {len(logged)} pauses since {format_clock(logged[0])})" if logged[1:] else ""
     yield Finding(
         Severity.WARNING,
@@ -250,8 +251,8 @@ def scheduling_pause(context: DiagnosisContext, node: NodeEvidence) -> Iterator[
         evidence=(Evidence(f"not scheduled for {seconds:.1f} s", node.name, "stats.schedmiss"),),
         remedies=(Remedy("remove the cause of the pause", manual=manual),),
         is_dormant=_has_left_since(context, node.name, paused_at),
-        may_be_over=node.now - at / 1000 > _AFTERMATH,
-        at=paused_at,
+        may_be_over=is_over,
+        at=paused_at if is_over else None,
         basis=basis,
     )
 

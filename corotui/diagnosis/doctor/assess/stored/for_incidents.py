@@ -16,8 +16,8 @@ from typing import Final
 
 from corotui.classes import dataclass
 from corotui.cluster.basis import SEEN
-from corotui.cluster.extent import Extent, belongs_to, lasting, moment
-from corotui.cluster.finding import CHANGED, COMPARED, Finding, Severity
+from corotui.cluster.extent import Extent, belongs_to, lasting, moment, owner_of
+from corotui.cluster.finding import CHANGED, COMPARED, PACEMAKER_RESTARTS, RESTARTS, Finding, Severity
 from corotui.cluster.finding_codes import part_of
 from corotui.cluster.phrasing import excerpt
 from corotui.cluster.subject import Part, Subject, subjects_on
@@ -48,6 +48,8 @@ lazy from corotui.monitor.model import RingEvent
 CLOCK_ERROR: Final = 10.0
 """The seconds by which this machine's time for a diagnosis may precede the nodes' time for its fault."""
 _AT_THE_TIME = 600.0  # seconds; after a longer time without a diagnosis, the cause may have changed
+_OF_RESTARTS = (RESTARTS, PACEMAKER_RESTARTS)
+_BETWEEN_ROUNDS = 60.0  # seconds after a round in which the monitor has diagnosed its loop
 _MAX_TEXT = 250  # characters; a note must fit into a log line
 _PARTS = {
     **dict.fromkeys((TriggerKind.NETWORK, TriggerKind.NIC_DOWN, TriggerKind.NIC_HANG), Part.DELIVERY),
@@ -119,6 +121,10 @@ def with_kept_causes(report: IncidentReport, events: Iterable[RingEvent] = ()) -
 
 
 def _owner(look: _Look, faults: Sequence[tuple[Incident, Extent]]) -> Incident | None:
+    if look.cause.code in _OF_RESTARTS:  # the doctor sees a loop between its rounds too
+        rounds = [item for item, _ in faults if _is_unclaimed_stop(item) and item.trigger.node in look.cause.nodes]
+        if owner := owner_of(look.observed, rounds, lambda item: lasting(item.start, item.end + _BETWEEN_ROUNDS)):
+            return owner
     during = [incident for incident, extent in faults if belongs_to(look.observed, extent)]
     if not during:
         delayed = replace(look.observed, until=look.observed.until + CLOCK_ERROR)
@@ -126,6 +132,11 @@ def _owner(look: _Look, faults: Sequence[tuple[Incident, Extent]]) -> Incident |
     if len(during) > 1:
         during = [incident for incident in during if _can_explain(look.cause, incident)]
     return during[0] if len(during) == 1 else None
+
+
+def _is_unclaimed_stop(incident: Incident) -> bool:
+    """True for an orderly stop of which the logs do not show who requested it."""
+    return incident.trigger.kind is TriggerKind.ADMINISTRATOR and not incident.trigger.user
 
 
 def _monitored(event: RingEvent) -> _Look | None:
@@ -152,6 +163,10 @@ def _with_link_cause(failures: LinkFailures, looks: Sequence[_Look]) -> LinkFail
 
 
 def _with_cause(incident: Incident, looks: Sequence[_Look]) -> Incident:
+    # Without a job to blame, the finding about a loop is certain, and only repeats the logs.
+    jobs = [look.cause for look in looks if look.cause.code in _OF_RESTARTS and not look.cause.is_certain]
+    if jobs and _is_unclaimed_stop(incident):
+        return replace(incident, diagnosis=replace(jobs[-1], is_trigger=True))
     fitting = [look for look in looks if _can_explain(look.cause, incident)]
     if not fitting:
         return incident
