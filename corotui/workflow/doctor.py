@@ -24,6 +24,7 @@ from corotui.workflow.failed_fixes import record_failed_fix
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
+from corotui.workflow.state import FixFailure
 lazy from corotui.workflow.past_diagnosis import diagnose_time
 
 _VERIFY_LIMIT = 30.0  # seconds
@@ -142,7 +143,10 @@ class Doctor(Operations):
                 what = f"The fix ran, but the cluster is not healthy: {problems[0].what}"
             else:
                 what = "The fix ran, but its result is unknown because Pacemaker has not finished its actions."
-            raise WorkError(what, changed="The fix stays in effect.")
+            error = WorkError(what, changed="The fix stays in effect.")
+            if problems:
+                self.store.update(fix_failure=FixFailure(str(error), problems[0].key))
+            raise error
 
     async def _follow_incidents(self) -> None:
         """Search the logs again if the result shows an incident. The last search has not seen how it ended."""

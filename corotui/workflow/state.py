@@ -14,7 +14,7 @@ lazy from corotui.changes.actions.address_reach import Reach
 lazy from corotui.changes.config.members import MemberRecord, PendingChange
 lazy from corotui.changes.config.model import Plan
 lazy from corotui.changes.failover_test.record import FailoverRecord
-lazy from corotui.cluster.finding import Finding
+lazy from corotui.cluster.finding import Finding, FindingKey
 lazy from corotui.cluster.model import Cluster, Install
 lazy from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 lazy from corotui.diagnosis.doctor.guidance import Diagnosis
@@ -266,6 +266,15 @@ class AddressCheck:
 
 
 @dataclass(frozen=True, slots=True)
+class FixFailure:
+    """The result of a fix that has left a problem."""
+
+    error: str
+    finding: "FindingKey"
+    """The problem that the error quotes."""
+
+
+@dataclass(frozen=True, slots=True)
 class PowerCheck:
     """The result of querying the fence devices."""
 
@@ -342,6 +351,7 @@ class WorkflowState:
     """The doctor's findings, most likely cause first; None until the doctor has run."""
     diagnosis: "Diagnosis | None" = None
     """The latest diagnosis of the present, requested or not. None after its symptoms have ended."""
+    fix_failure: FixFailure | None = None
     was_fix_preparation: bool = False
     """True if the last fix has started a node whose fencing its plan announced, so that the start must be repeated."""
     evidence: "tuple[NodeEvidence, ...]" = ()
@@ -624,6 +634,7 @@ class StateChanges(TypedDict, total=False):
     address_check: AddressCheck | None
     doctor: "tuple[Finding, ...] | None"
     diagnosis: "Diagnosis | None"
+    fix_failure: FixFailure | None
     was_fix_preparation: bool
     evidence: "tuple[NodeEvidence, ...]"
     incidents: "IncidentReport | None"

@@ -202,3 +202,15 @@ def test_wait_is_over_once_the_monitor_has_seen_pacemaker_idle(is_busy: bool, ag
     diagnosis = Diagnosis(NOW, frozenset(), evidence=(node,), guidance=Guidance(awaited="Pacemaker's actions"))
     ring = replace(merge_views([node.view], ExpectedRing(("node1",))), pacemaker=replace(later, taken_at=NOW + age))
     assert diagnosis.is_overtaken(ring) == is_over
+
+
+@pytest.mark.parametrize(("age", "is_quoted"), [(5, True), (90, False)])
+def test_error_of_an_earlier_fault_on_another_node_is_not_repeated(age: int, is_quoted: bool) -> None:
+    view = view_of(STOPPED, "start!")
+    earlier = AgentAction("db", "node0", "start", NOW - 5 - age, exit_code=1, reason="No space left on device")
+    counts = {"db": {"node0": 1_000_000, "node1": 1_000_000}}
+    view = replace(view, cib=replace(view.cib, failures=(earlier, *view.cib.failures), fail_counts=counts))
+    view = replace(view, state=replace(view.state, nodes=(PacemakerNode("node0", online=True), *view.state.nodes)))
+    finding = only_finding(view)
+    assert "node0" in finding.what
+    assert ("No space left" in repr(finding)) is is_quoted

@@ -1,11 +1,15 @@
 """corosync or Pacemaker that keeps dying, or that a job keeps restarting."""
 
+import subprocess
+
 import pytest
 
 from corotui.cluster.finding import Finding
+from corotui.diagnosis.doctor.collect.daemon_runs import RUNS_SECTION
 from corotui.diagnosis.doctor.diagnose import Assessment, diagnose
 from corotui.diagnosis.doctor.examine import examine
 from corotui.ssh.fanout import Shells
+from corotui.ssh.remote_script import with_functions
 from tests.support.recorded_evidence import CLUSTER, conf_of, no_sleep, recorded_nodes, remove_from_ring
 
 KILLED = "code=killed, status=9/KILL"
@@ -154,3 +158,43 @@ async def test_loop_continues_if_its_timer_has_been_started_again() -> None:
 async def test_stop_is_part_of_a_change_whose_first_line_is_logged_late() -> None:
     found = await assess([140, 95, 50, 5], lambda at: [*restart(at), change(at + 1, "begin"), change(at + 4, "end")])
     assert loops(found) == []
+
+
+@pytest.mark.parametrize("has_steps", [False, True])
+async def test_restarts_during_a_change_are_a_loop_unless_they_are_its_steps(has_steps: bool) -> None:
+    def lines_at(at: int) -> list[str]:
+        steps = [f"{at} - corotui step: stop corosync"] * has_steps
+        return [f"{change(at - 9, 'begin')} (its steps follow)", *steps, *restart(at), change(at + 4, "end")]
+
+    assert bool(loops(await assess([140, 95, 50, 5], lines_at))) is not has_steps
+
+
+@pytest.mark.parametrize("is_removed", [False, True])
+async def test_loop_ends_with_the_removal_of_its_cron_job(is_removed: bool) -> None:
+    def lines_at(at: int) -> list[str]:
+        line = f"job {at} - (root) CMD (/usr/local/sbin/sync-config)"
+        return [line, *[f"removed {line}"] * is_removed, *restart(at)]
+
+    assert bool(loops(await assess([80, 20], lines_at))) is not is_removed
+
+
+@pytest.mark.parametrize(
+    ("name", "line", "is_removed"),
+    [
+        ("cron.d/sync", "* * * * * root sync-config --at $(date +\\%s)", False),
+        ("spool/crontabs/root", "* * * * * sync-config --at $(date +\\%s)", False),
+        ("cron.d/sync", " # * * * * * root sync-config --at $(date +\\%s)", True),
+        ("cron.d/sync~", "* * * * * root sync-config --at $(date +\\%s)", True),
+        ("cron.d/other", "* * * * * root true", True),
+    ],
+)
+def test_script_looks_for_the_job_in_the_crontabs(tmp_path, name: str, line: str, is_removed: bool) -> None:
+    (tmp_path / name).parent.mkdir(parents=True)
+    (tmp_path / name).write_text(f"{line}\n")
+    functions = RUNS_SECTION.replace("section daemon-runs daemon_runs", "tested_jobs")
+    script = with_functions(
+        functions.replace("/etc/cron", f"{tmp_path}/cron").replace("/var/spool/cron", f"{tmp_path}/spool")
+    )
+    logged = "7 - (root) CMD (sync-config --at $(date +%s))"
+    output = subprocess.check_output(["sh", "-c", script], input=f"{logged}\n", text=True)
+    assert output.splitlines() == [f"job {logged}", *[f"removed job {logged}"] * is_removed]

@@ -11,15 +11,19 @@ from corotui.cluster.finding import UNEXPLAINED, Finding, Remedy, Severity, in_b
 from corotui.cluster.gaps import QueryGap, Topic
 from corotui.cluster.phrasing import format_datetime
 from corotui.cluster.subject import Role
+from corotui.diagnosis.doctor.advise.next_step import guide
 from corotui.diagnosis.doctor.assess.assessment import assess_findings
 from corotui.diagnosis.doctor.checks import general_checks
 from corotui.diagnosis.doctor.checks.instability import links_flap, recently_lost
 from corotui.diagnosis.doctor.checks.latency import latency_high
 from corotui.diagnosis.doctor.checks.logged_errors import with_logged_reason
+from corotui.diagnosis.doctor.checks.pacemaker_daemons import logged_reason
 from corotui.diagnosis.doctor.checks.packets import packets_lost
 from corotui.diagnosis.doctor.checks.quorum import repeated_restarts, scheduling_pause
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.diagnosis.doctor.collect.daemon_runs import DaemonEnd, DaemonRuns, StartedJob
+from corotui.monitor.health import cluster_health
+from corotui.monitor.pacemaker_checks.host import PacemakerHost
 from corotui.monitor.stability.model import Disturbance, DisturbanceKind, KnownCause
 from tests.support.doctor_assertions import context_of
 from tests.support.recorded_evidence import RecordedNode, cut_off, findings, remove_from_ring
@@ -232,3 +236,53 @@ async def test_step_for_a_pause_selects_the_incident_of_its_time(nodes: Nodes) -
     now = (await context_with(nodes)).node("node3").now
     (step,) = (await pause_of(nodes, 45)).remedies
     assert f"--at '{format_datetime(now - 45)}'" in step.manual
+
+
+def event(severity: Severity, code: str, at: float | None, *, decides: bool = False) -> Finding:
+    remedy = Remedy(f"repair {code}", manual_commands=("true",), manual="Repair it.", decides=decides)
+    return Finding(severity, code, "", "node2", remedies=(remedy,), at=at, basis=SEEN)
+
+
+LOOP = replace(event(Severity.ERROR, "restarts", 1000), node="node1", disturbs=("node1",))
+RECORD = event(Severity.WARNING, "resource-no-failover", 900)
+
+
+@pytest.mark.parametrize(
+    ("earlier", "other", "is_other_first"),
+    [
+        (LOOP, event(Severity.WARNING, "resource-failed", None), True),
+        (LOOP, event(Severity.ERROR, "service-check-failed", None), True),
+        (LOOP, replace(RECORD, at=1020), True),
+        (LOOP, RECORD, False),
+        (LOOP, event(Severity.WARNING, "node-standby", None, decides=True), False),
+        (RECORD, event(Severity.WARNING, "link-down", None), True),
+        (RECORD, replace(FLAPS, at=1000, remedies=RECORD.remedies[:1]), True),
+    ],
+    ids=["fails now", "check", "later failure", "earlier failure", "standby", "link", "later flap"],
+)
+async def test_present_or_latest_fault_has_the_first_finding_and_the_step(
+    nodes, earlier, other, is_other_first
+) -> None:
+    context = await context_of(nodes)
+    found = assess_findings(assess_findings([earlier, other]))
+    wanted = other if is_other_first else earlier
+    assert found[0].code == wanted.code
+    assert guide(context, found, cluster_health(context.ring)).finding.code == wanted.code
+
+
+async def test_record_of_an_earlier_failure_follows_a_later_incident_and_is_no_step(nodes: Nodes) -> None:
+    context = await context_of(nodes)
+    found = assess_findings([RECORD, event(Severity.WARNING, "incident", 1000)])
+    assert [finding.code for finding in found] == ["incident", RECORD.code]
+    assert guide(context, found, cluster_health(context.ring)).finding is None
+
+
+@pytest.mark.parametrize(("seconds", "is_quoted"), [(2, True), (90, False)])
+def test_error_that_pacemaker_has_survived_is_not_why_it_ended(seconds: int, is_quoted: bool) -> None:
+    def line(at: int, text: str) -> str:
+        return f"{time.strftime('%Y-%m-%dT%H:%M:%S+0000', time.gmtime(1_800_000_000 + at))} node1 {text}"
+
+    full = line(0, "pacemaker-based[7]: error: Could not write the CIB: No space left on device")
+    killed = line(seconds, "systemd[1]: pacemaker.service: Main process exited, code=killed, status=9/KILL")
+    reason = logged_reason(PacemakerHost({"Result": "signal"}, log=(full, killed)))
+    assert ("No space left" in reason.text) is is_quoted

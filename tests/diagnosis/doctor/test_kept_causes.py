@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from corotui.cluster.basis import inferred
 from corotui.cluster.finding import CHANGED, Evidence, Finding, Severity
 from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.assess.assessment import assess_findings
@@ -194,3 +195,16 @@ def test_later_suspicion_is_not_kept_for_a_restart() -> None:
     (event,) = looked(("daemon-hung", 104, 108))
     suspicion = replace(event, fields=replace(event.fields, is_certain=False))
     assert with_kept_causes(analyse(log_set(PLANNED_STOP)), [suspicion]).incidents[0].diagnosis is None
+
+
+@pytest.mark.parametrize(("node", "at", "is_kept"), [("b", 130, True), ("c", 130, False), ("b", 400, False)])
+def test_job_that_the_doctor_found_between_two_restarts_is_their_cause(node: str, at: float, is_kept: bool) -> None:
+    log = """
+        100 b corosync [MAIN  ] Node was shut down by a signal
+        100.1 ac corosync [TOTEM ] A new membership (1.e) was formed. Members left: 2
+        101 b corosync [MAIN  ] Corosync Cluster Engine 3.1.7 starting up
+        103 abc corosync [TOTEM ] A new membership (1.f) was formed. Members joined: 2
+    """
+    job = Finding(Severity.ERROR, "restarts", "A cron job restarts corosync.", node, basis=inferred("Read it."))
+    (incident,) = diagnosed_incidents(log, job, at)
+    assert cause_text(incident).startswith(job.what) is is_kept

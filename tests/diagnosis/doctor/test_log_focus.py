@@ -10,11 +10,14 @@ from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.guidance import Diagnosis
-from corotui.diagnosis.doctor.log_focus import diagnosis_focus
+from corotui.diagnosis.doctor.log_focus import FocusFinder, diagnosis_focus
 from corotui.diagnosis.log_context.focus import LENGTH, services_focus
+from corotui.monitor.services.check_result import CheckOutcome, ServiceCheckResult
+from corotui.monitor.stability.model import Period, RingPast, ServiceTransition
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.resource_config import ResourceConfig
-from tests.support import console_states
+from tests.support import console_states, overviews
+from tests.support.stability import with_past
 from tests.support.states import NOW
 
 RING = console_states.ring(healthy=False).ring
@@ -58,3 +61,17 @@ def test_pause_that_is_over_does_not_hide_the_new_lines_of_the_services(is_over:
     pause = Finding(Severity.WARNING, "scheduling-pause", "", "node3", role=Role.PROBLEM, basis=SEEN)
     diagnosis = Diagnosis(NOW, frozenset(), (replace(pause, may_be_over=is_over),), ring=replace(RING, cib=CIB))
     assert diagnosis_focus(diagnosis).is_narrow is is_over
+
+
+@pytest.mark.parametrize(("watched_until", "began"), [(NOW - 5, NOW - 30), (NOW - 400, None)])
+def test_lines_of_a_failed_check_begin_with_its_present_failure(watched_until: float, began: float | None) -> None:
+    ring = overviews.database().ring
+    name = ring.services[0].name
+    last = min(NOW - 30, watched_until)
+    states = ((last - 100, "down"), (last - 60, "up"), (last, "down"))
+    services = tuple(ServiceTransition(at, name, state) for at, state in states)
+    ring = with_past(ring, NOW, past=RingPast(services=services, watched=(Period(NOW - 900, watched_until),)))
+    ring = replace(ring, checks=(ServiceCheckResult(name, CheckOutcome.FAILED, "node2"),))
+    focus = FocusFinder(ring).of_resource(name)
+    assert (focus.at, focus.nodes) == (began, ("node2",))
+    assert focus.period(NOW).since > last - 60

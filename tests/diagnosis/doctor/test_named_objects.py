@@ -136,3 +136,16 @@ async def test_port_that_is_closed_only_for_the_virtual_address_is_an_outage(mon
         node.facts["nftables"] = RULES.format("inet", f"ip daddr {address} {DROP}")
     [closed] = [item for item in await findings(nodes) if item.code == "service-port-closed"]
     assert (closed.severity, [subject.part.name for subject in closed.breaks]) == (Severity.ERROR, ["SERVICE"])
+
+
+@pytest.mark.parametrize(
+    ("error", "is_missing"),
+    [
+        ("Unable to open /etc/shop/z.conf", True),
+        ("Error found at /etc/shop/z.conf:1.", False),
+        ("Syntax error on line 3 of /etc/shop/z.conf", False),
+    ],
+)
+def test_file_that_the_program_has_read_was_removed_only_afterwards(error: str, is_missing: bool) -> None:
+    found = examined(replace(SUBJECT, exit_reason=error), profile={"absent /etc/shop/z.conf": "/etc/shop/z.conf"})
+    assert ("does not exist" in found.why) is is_missing

@@ -80,3 +80,18 @@ def test_change_before_a_good_start_of_the_daemon_is_not_a_cause(later: str, is_
     changes = analyse(log_set(edit, later)).changes
     symptom = ObservedSymptom(START + 100, ("b",), ("corosync",), errors=("parse error",))
     assert any(change.is_cause for change in changes_before(changes, symptom)) == is_cause
+
+
+@pytest.mark.parametrize(
+    ("step", "user"),
+    [
+        ("100.9 b corotui corotui step: stop corosync", "ann"),
+        ("100.9 c corotui corotui step: stop corosync", ""),
+        ("60 b corotui corotui step: stop corosync", ""),
+        ("", ""),
+    ],
+    ids=["its step", "on another node", "an earlier step", "only the lock"],
+)
+def test_stop_during_a_change_is_corotuis_only_if_that_node_has_the_step(step: str, user: str) -> None:
+    incident = only_incident(f"50 abc {BEGIN} (its steps follow)", step, f"101 b {STOP}", LEFT)
+    assert (incident.trigger.user, incident.planned) == (user, bool(user))

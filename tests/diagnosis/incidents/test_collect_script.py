@@ -185,7 +185,11 @@ def collect_with_hanging(machine: Machine, tool: str) -> NodeEvents:
 
 @pytest.mark.parametrize(
     ("tool", "record"),
-    [("find", OptionalRecord.FILES), ("last", OptionalRecord.OWN_LINES), ("stonith_admin", OptionalRecord.FENCE_HISTORY)],
+    [
+        ("find", OptionalRecord.FILES),
+        ("last", OptionalRecord.OWN_LINES),
+        ("stonith_admin", OptionalRecord.FENCE_HISTORY),
+    ],
 )
 def test_hanging_optional_tool_is_reported_and_costs_no_log(
     machine: Machine, tool: str, record: OptionalRecord

@@ -1,16 +1,20 @@
 """Which kinds of line are new, and which of them a short answer shows."""
 
+import re
 from dataclasses import replace
 
 import pytest
 
 from corotui.cluster.extent import lasting
 from corotui.diagnosis.log_context.focus import LogFocus
-from corotui.diagnosis.log_context.kinds import kind_of
+from corotui.diagnosis.log_context.kinds import OWN_LINES, kind_of
 from corotui.diagnosis.log_context.novelty import LogSample, NewLine, find_new_lines
+from corotui.diagnosis.log_context.own_checks import without_own_checks
+from corotui.diagnosis.log_context.result import LogExcerpt
 from corotui.diagnosis.log_context.selection import most_telling, without_bursts
 from corotui.diagnosis.log_context.text import describe_line
 from corotui.monitor.model import LoggedLine
+from corotui.monitor.services.check_result import CheckOutcome, ServiceCheckResult
 from corotui.stack.pacemaker.resource_config import ResourceConfig
 
 AT = 1_800_000_000.0
@@ -39,6 +43,7 @@ def texts(items):
     [
         ("request 17 from 10.0.0.7:5512 took 3.5 ms", "request 9 from fe80::1:80 took 12 ms"),
         ("Mon Jan  4 03:12:01 2027 wrote /tmp/tmp.a8Xk2", "Tue Feb 16 13:00:59 2027 wrote /tmp/tmp.91bQz"),
+        ("Client auto-1F7CA53D-ABCD-12F0-FADE-9A left", "Client auto-DEADBEEF-77A1-CAFE-0B1C-3E left"),
         ("ash has joined", "birch has joined"),
         ("took 12 ms", "took # ms"),  # as the node has masked it
     ],
@@ -52,7 +57,12 @@ def test_other_words_or_another_program_are_another_kind():
 
 
 def test_each_kind_is_shown_once_with_its_first_line_its_nodes_and_its_count():
-    (item,) = new_lines(line(9, f"{ERROR} (2)", "birch"), line(1, f"{ERROR} (1)"), line(5, f"{ERROR} (3)"))
+    (item,) = new_lines(
+        line(9, f"{ERROR} (2)", "birch"),
+        line(1, f"{ERROR} (1)"),
+        line(5, f"{ERROR} (3)"),
+        focus=replace(FOCUS, nodes=("ash", "birch")),
+    )
     assert (item.line, item.other_nodes, item.count) == (line(1, f"{ERROR} (1)"), ("birch",), 3)
     assert "ash (similar on birch)" in describe_line(item), "birch has not logged this text"
 
@@ -78,8 +88,8 @@ def test_earlier_line_makes_a_kind_usual(earlier, during, is_new):
         ((line(1, WAITING),), True),
         ((line(-5, WAITING), line(-5, WAITING, "birch")), False),
         ((line(5, WAITING, "birch"),), False),
-        ((line(-5, WAITING, "birch"),), True),
-        ((line(5, ERROR, "birch"),), True),
+        ((line(-5, WAITING, "birch"),), False),
+        ((line(5, ERROR, "birch"),), False),
     ],
     ids=["failing node", "both nodes", "failover", "before the failure", "error"],
 )
@@ -121,9 +131,53 @@ def test_short_answer_has_an_error_and_the_line_before_the_moment():
     assert texts(most_telling(FOCUS, lines, 2)) == ["replaced the certificate", ERROR]
 
 
-def test_error_of_a_failure_that_has_ended_comes_last():
-    focus = replace(FOCUS, earlier_troubles=(lasting(AT - 100, AT - 80),))
-    assert texts(most_telling(focus, new_lines(line(-90, ERROR), line(3, WAITING)), 1)) == [WAITING]
+@pytest.mark.parametrize("seconds", [-90, -40], ids=["during that fault", "until its repair"])
+def test_error_of_an_earlier_fault_of_any_subject_is_left_out(seconds):
+    focus = replace(FOCUS, troubles=(lasting(AT - 100, AT - 80, ["other"]), lasting(AT, AT + 5)))
+    assert texts(new_lines(line(seconds, ERROR), line(-8, WAITING), focus=focus)) == [WAITING]
+
+
+def test_period_ends_before_the_cause_of_the_next_fault():
+    focus = replace(FOCUS, troubles=(lasting(AT, AT + 10), lasting(AT + 60, AT + 70)))
+    assert focus.period(AT + 500) == lasting(AT - 120, AT + 40)
+    assert replace(focus, troubles=(lasting(AT), *focus.troubles)).period(AT + 500).until == AT + 500
+
+
+def test_errors_that_still_recur_date_a_problem_without_a_beginning():
+    earlier = NewLine(line(-300, "cannot write /srv/spool: No space left on device"), 9, lasted=40)
+    during = [earlier, NewLine(line(-65, "replaced the key")), NewLine(line(-60, ERROR), 7, lasted=58)]
+    found = find_new_lines(replace(FOCUS, at=None), LogSample(lasting(AT - 900, AT), during))
+    assert texts(found) == ["replaced the key", ERROR]
+
+
+@pytest.mark.parametrize(
+    ("text", "is_own"),
+    [
+        ("corotui corotui fix: resource-stopped, user root@vm, took 3 s. Fix: start it", True),
+        ("systemd Started corotui-failover.timer.", True),
+        ("systemd Starting systemd-timedated.service - Time & Date Service...", True),
+        ("systemd Started logrotate.service.", False),
+        ("orders cannot reach corotui-host", False),
+    ],
+)
+def test_own_lines_are_recognized(text, is_own):
+    assert bool(re.search(OWN_LINES, text)) is is_own
+
+
+@pytest.mark.parametrize(
+    ("logged", "outcome", "is_kept"),
+    [
+        (line(10.1, "client Xkq connected"), CheckOutcome.PASSED, False),
+        (line(10.1, "client Xkq connected"), CheckOutcome.FAILED, True),
+        (line(10.1, ERROR), CheckOutcome.PASSED, True),
+        (line(8, "client Xkq connected"), CheckOutcome.PASSED, True),
+        (line(10.1, "Reloading orders.service", program="systemd"), CheckOutcome.PASSED, True),
+    ],
+)
+def test_line_about_a_passed_check_is_left_out(logged, outcome, is_kept):
+    excerpt = LogExcerpt(FOCUS, FOCUS.period(AT + 60), tuple(new_lines(logged)))
+    result = ServiceCheckResult("orders", outcome, "ash", at=AT + 10.3, began=AT + 10)
+    assert bool(without_own_checks(excerpt, [result]).lines) is is_kept
 
 
 def test_end_of_the_failed_unit_comes_after_the_line_of_another_program() -> None:
