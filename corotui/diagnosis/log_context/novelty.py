@@ -33,8 +33,6 @@ from corotui.stack.messages.scope import is_stack_program
 
 USUAL_PERIOD: Final = 3600.0
 """The seconds before the period in which any line counts as usual."""
-UNKNOWN_NODE: Final = "?"
-"""The node of a saved file whose path shows none."""
 _TRACE_SECONDS = 1.0
 _RECURRING = 15.0  # seconds; a monitor or a check has run in that time
 _TRACE_LINE = regex(r'File ".*", line \d.*|[~^]+|(?:\w+ = |return |raise |at )?[\w.$]+\(.*\)')
@@ -77,6 +75,8 @@ class LogSample:
     """One for each kind and node."""
     before: Sequence[LoggedLine] = ()
     """The last line of each kind and node. Their texts may be masked."""
+    unplaced: frozenset[str] = frozenset()
+    """The names that stand in for the node of a saved file. Such a file can be from any node."""
 
 
 def find_new_lines(focus: LogFocus, sample: LogSample) -> list[NewLine]:
@@ -96,7 +96,7 @@ def find_new_lines(focus: LogFocus, sample: LogSample) -> list[NewLine]:
             by_kind[kind].append(rated)
     new = {}
     for kind, items in by_kind.items():
-        own = [item for item in items if not focus.nodes or item.line.node in (*focus.nodes, UNKNOWN_NODE)]
+        own = [item for item in items if not focus.nodes or item.line.node in (*focus.nodes, *sample.unplaced)]
         if own and _is_new(focus, own, is_known=kind in last_seen, is_shared=len(own) < len(items)):
             new[kind] = own
     alike = Templates(new)

@@ -18,7 +18,7 @@ from corotui.diagnosis.incidents.model import Incident
 from corotui.diagnosis.log_context.focus import LogFocus
 from corotui.diagnosis.log_context.incidents import incident_focus, is_unexplained
 from corotui.diagnosis.log_context.kinds import OWN_LINES
-from corotui.diagnosis.log_context.novelty import UNKNOWN_NODE, USUAL_PERIOD, LogSample, NewLine
+from corotui.diagnosis.log_context.novelty import USUAL_PERIOD, LogSample, NewLine
 from corotui.diagnosis.log_context.result import LogExcerpt, Omission, OmissionKind, new_lines_of
 from corotui.monitor.model import LoggedLine
 from corotui.patterns import regex
@@ -113,7 +113,9 @@ class _Sampler:
             return None
         period = replace(self._period, until=max(self._at, min(self._period.until, self._ended)))
         sample = LogSample(period, list(self._during.values()), list(self._before.values()))
-        return new_lines_of(self._focus, sample, self._omissions)
+        guessed = {item.line.node for item in sample.during if item.line.program.startswith("/")}
+        unplaced = guessed - {clock.node for clock in self._clocks.values()}
+        return new_lines_of(self._focus, replace(sample, unplaced=frozenset(unplaced)), self._omissions)
 
     def _near_moment(self, place: ArchivePlace, blocks: Iterable[bytes]) -> Iterator[bytes]:
         """Yield the blocks of the period that are nearest to the moment, and the kinds of line in the hour before.
@@ -177,5 +179,5 @@ class _Sampler:
             stamp, host, program, message = found.stamp, node_of(place.path), f"/{place.path.name}", text
         else:
             return None
-        clock = self._clocks.get(comparable_name(host)) or _Clock(host or UNKNOWN_NODE, self._usual_clock.utc_offset)
+        clock = self._clocks.get(comparable_name(host)) or _Clock(host or "?", self._usual_clock.utc_offset)
         return LoggedLine(clock.time_of(stamp, self._at), clock.node, message, program)
