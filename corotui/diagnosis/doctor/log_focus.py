@@ -6,7 +6,9 @@ from math import inf
 from corotui.classes import dataclass
 from corotui.cluster.extent import Extent, lasting, moment, owner_of
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, PacemakerChange
+from corotui.cluster.finding_codes import part_of
 from corotui.cluster.phrasing import format_list
+from corotui.cluster.subject import Part
 from corotui.diagnosis.log_context.focus import LEAD, LogFocus, services_focus, troubles_of
 from corotui.diagnosis.log_context.troubles import monitored_troubles
 from corotui.monitor.health import has_recurring_fault
@@ -140,7 +142,8 @@ def diagnosis_focus(diagnosis: Diagnosis) -> LogFocus | None:
     # If users complain now, the lines of a pause that is over would hide those of their service.
     if of_services is not None and problem.may_be_over and not has_recurring_fault(diagnosis.ring):
         return of_services
-    if problem.code == NODE_UNREACHABLE or is_solved(problem):
+    is_corotuis = part_of(problem.code) is Part.OPERATION  # no program logs why a change is unfinished
+    if problem.code == NODE_UNREACHABLE or is_corotuis or is_solved(problem):
         return None
     return finder.of_finding(problem)
 

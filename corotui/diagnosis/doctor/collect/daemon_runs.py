@@ -52,10 +52,12 @@ daemon_runs() {
         + _UID=0 SYSLOG_IDENTIFIER=corotui)
     printf '%s\n' "$runs"
     case $runs in *"service Stopping "*"service Start"*"service Stopping "*)
-        for at in $(printf '%s\n' "$runs" | awk '$3 == "Stopping" && !seen[$1]++ { print $1 }' | tail -n 8); do
+        stops=$(printf '%s\n' "$runs" | awk '$3 == "Stopping" && !seen[$1]++ { print $1 }' | tail -n 8)
+        for at in $stops; do
             unit_lines --since="@$((at - 5))" --until="@$((at + 1))" _PID=1 + _UID=0 _COMM=cron _COMM=crond |
                 grep -E '^[0-9]+ (- .* CMD |[^ ]*\.service Start)'
         done | tested_jobs
+        at=${stops##*[!0-9]}
         unit_lines --since="@$at" _PID=1 | grep -E '^[0-9]+ [^ ]*\.timer St' | tail -n 100 | sed 's/^/switch /'
         accepting 1 limit 3 systemctl show -p Id -p Unit -- '*.timer' | sed 's/^/timer /' ;;
     esac
