@@ -185,11 +185,7 @@ def collect_with_hanging(machine: Machine, tool: str) -> NodeEvents:
 
 @pytest.mark.parametrize(
     ("tool", "record"),
-    [
-        ("find", OptionalRecord.FILES),
-        ("last", OptionalRecord.OWN_LINES),
-        ("stonith_admin", OptionalRecord.FENCE_HISTORY),
-    ],
+    [("find", OptionalRecord.FILES), ("last", OptionalRecord.LOGINS), ("stonith_admin", OptionalRecord.FENCE_HISTORY)],
 )
 def test_hanging_optional_tool_is_reported_and_costs_no_log(
     machine: Machine, tool: str, record: OptionalRecord
@@ -210,4 +206,4 @@ def test_output_that_ends_in_an_optional_section_has_complete_logs(machine: Mach
     output, sentinel = machine.output()
     found = parse_output("a", output.partition(f"\n{sentinel} logins".encode())[0], sentinel, AGE)
     assert found.logs.gaps == ()
-    assert [item.record for item in found.unread] == [OptionalRecord.FILES, OptionalRecord.OWN_LINES]
+    assert [item.record for item in found.unread] == [OptionalRecord.FILES, OptionalRecord.LOGINS]

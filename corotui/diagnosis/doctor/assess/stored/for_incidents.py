@@ -166,7 +166,8 @@ def _with_cause(incident: Incident, looks: Sequence[_Look]) -> Incident:
     # Without a job to blame, the finding about a loop is certain, and only repeats the logs.
     jobs = [look.cause for look in looks if look.cause.code in _OF_RESTARTS and not look.cause.is_certain]
     if jobs and _is_unclaimed_stop(incident):
-        return replace(incident, diagnosis=replace(jobs[-1], is_trigger=True))
+        unknowns = tuple(item for item in incident.unknowns if item.kind is not UnknownKind.WHICH_USER)
+        return replace(incident, diagnosis=replace(jobs[-1], is_trigger=True), unknowns=unknowns)
     fitting = [look for look in looks if _can_explain(look.cause, incident)]
     if not fitting:
         return incident
