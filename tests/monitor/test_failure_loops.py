@@ -6,6 +6,7 @@ import pytest
 
 from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.checks.pacemaker import explained
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
@@ -214,3 +215,11 @@ def test_error_of_an_earlier_fault_on_another_node_is_not_repeated(age: int, is_
     finding = only_finding(view)
     assert "node0" in finding.what
     assert ("No space left" in repr(finding)) is is_quoted
+
+
+def test_loop_does_not_keep_the_diagnosis_of_another_problem_that_has_ended() -> None:
+    loop = Finding(Severity.ERROR, "restarts", "", "node1", disturbs=("node1", "web"), role=Role.PROBLEM, basis=SEEN)
+    check = Finding(Severity.ERROR, "service-check-failed", "", place="web", role=Role.PROBLEM, basis=SEEN)
+    failing = frozenset({HealthProblem(HealthKind.CHECK_FAILED, "web", "node2")})
+    assert has_same_symptoms(failing, frozenset(), [loop])
+    assert not has_same_symptoms(failing, frozenset(), [loop, check])

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from corotui.cluster.finding import RESTARTS, Finding
+from corotui.cluster.subject import Role
 from corotui.monitor.diagnosis_trigger import Symptoms
 from corotui.monitor.health import HealthKind, HealthProblem
 from corotui.monitor.model import Ring
@@ -19,6 +20,8 @@ def has_same_symptoms(diagnosed: Symptoms, present: Symptoms, findings: Sequence
     disturbed = {name for finding in findings for name in finding.disturbs}
     if not disturbed:
         return diagnosed == present
+    # The end of another problem is news, even if the loop can disturb its service too.
+    disturbed -= {finding.place for finding in findings if finding.role is Role.PROBLEM and not finding.disturbs}
     return all(_is_of_loop(symptom, disturbed) for symptom in diagnosed ^ present)
 
 
