@@ -20,6 +20,7 @@ from corotui.monitor.pacemaker_checks.corrections import correction
 from corotui.monitor.pacemaker_checks.fencing import fencing_findings
 from corotui.monitor.pacemaker_checks.host import LoggedResult, PacemakerHost
 from corotui.monitor.pacemaker_checks.loops import loop_of
+from corotui.monitor.pacemaker_checks.running import running_findings
 from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.resource import PendingAction, Resource
@@ -223,3 +224,14 @@ def test_loop_does_not_keep_the_diagnosis_of_another_problem_that_has_ended() ->
     failing = frozenset({HealthProblem(HealthKind.CHECK_FAILED, "web", "node2")})
     assert has_same_symptoms(failing, frozenset(), [loop])
     assert not has_same_symptoms(failing, frozenset(), [loop, check])
+
+
+def test_record_of_an_earlier_fault_does_not_hide_a_later_failure() -> None:
+    running = Resource("db", AGENT, ("node1",))
+    view = view_of(running, "monitor! stop start")
+    earlier = AgentAction("db", "node0", "start", NOW - 300, exit_code=1)
+    counts = {"db": {"node0": 1_000_000, "node1": 1}}
+    view = replace(view, cib=replace(view.cib, failures=(earlier, *view.cib.failures), fail_counts=counts))
+    view = replace(view, state=replace(view.state, nodes=(PacemakerNode("node0", online=True), *view.state.nodes)))
+    times = {finding.code: finding.at for finding in running_findings(view)}
+    assert times == {"resource-failed-once": NOW - 15, "resource-no-failover": NOW - 300}

@@ -68,6 +68,9 @@ def running_findings(view: PacemakerView) -> Iterator[Finding]:
             yield repeated
         elif obstacles := lost_nodes(view, resource):
             unprotected.setdefault(obstacles, _unprotected(view, resource, obstacles))
+            is_old = all(item.failure is not None and view.is_of_earlier_fault(item.failure) for item in obstacles)
+            if is_old and (failed := _recovered(view, resource)):
+                yield failed
         elif failed := _recovered(view, resource):
             yield failed
     yield from unprotected.values()

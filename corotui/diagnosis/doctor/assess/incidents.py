@@ -42,6 +42,7 @@ RECENT: Final = 24 * 3600
 _MAX_LISTED = 5
 _COMPARE_TIMES = "Compare that time with the logs of the hypervisor or BMC, and of the switches."
 _SAME_LOSS = 10.0  # seconds by which the nodes' times for one loss can differ
+_SAME_FAILURE = 40.0  # seconds; the CIB can have the beginning of an action that has timed out
 _STOPS = (
     IncidentKind.PLANNED_STOP,
     IncidentKind.PLANNED_REBOOT,
@@ -184,7 +185,8 @@ def _without_requested_losses(
 def _is_reported(incident: Incident, finding: Finding) -> bool:
     """True if a current finding reports the failure of a resource, daemon or fencing that the incident consists of."""
     if incident.kind is IncidentKind.RESOURCE_FAILED:
-        return finding.place == incident.trigger.subject and _is_current_problem(finding)
+        is_earlier = finding.at is not None and finding.at < incident.start - _SAME_FAILURE
+        return finding.place == incident.trigger.subject and _is_current_problem(finding) and not is_earlier
     if incident.kind is IncidentKind.FENCING_FAILED:
         return finding.code == "node-unclean" and finding.node in incident.nodes
     is_daemon = incident.kind is IncidentKind.DAEMON_FAILED and finding.severity is Severity.ERROR
