@@ -107,6 +107,7 @@ SETUP_OBSTACLES = frozenset(
 """These errors stop a set-up before it installs anything, unless the operator allows them."""
 RESTARTS = "restarts"
 """Finding code for a corosync that keeps restarting."""
+PACEMAKER_RESTARTS = "pacemaker-restarts"
 RUNNING_CLUSTER = "running-cluster"
 """Code of the finding, and of the refusal, that a node is a member of another cluster."""
 SAMPLE_RUNNING = "corosync-sample-running"
@@ -390,7 +391,7 @@ class Finding:
     may_be_over: bool = field(default=False, compare=False, metadata=NOT_STORED)
     """True if the part works at the moment, and only the past suggests that it will fail again."""
     at: float | None = field(default=None, compare=False, metadata=NOT_STORED)
-    """When it last happened, if it is about an event."""
+    """When it last happened, if it is about an event, and its subject works at the moment."""
     disturbs: tuple[str, ...] = field(default=(), compare=False, metadata=NOT_STORED)
     """Only for a loop: the nodes, resources and services whose symptoms come and go with each attempt."""
     alike: tuple[str, ...] = field(default=(), compare=False, metadata=NOT_STORED)

@@ -6,6 +6,7 @@ import pytest
 
 from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Severity
+from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.checks.pacemaker import explained
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
@@ -19,6 +20,7 @@ from corotui.monitor.pacemaker_checks.corrections import correction
 from corotui.monitor.pacemaker_checks.fencing import fencing_findings
 from corotui.monitor.pacemaker_checks.host import LoggedResult, PacemakerHost
 from corotui.monitor.pacemaker_checks.loops import loop_of
+from corotui.monitor.pacemaker_checks.running import running_findings
 from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.resource import PendingAction, Resource
@@ -202,3 +204,34 @@ def test_wait_is_over_once_the_monitor_has_seen_pacemaker_idle(is_busy: bool, ag
     diagnosis = Diagnosis(NOW, frozenset(), evidence=(node,), guidance=Guidance(awaited="Pacemaker's actions"))
     ring = replace(merge_views([node.view], ExpectedRing(("node1",))), pacemaker=replace(later, taken_at=NOW + age))
     assert diagnosis.is_overtaken(ring) == is_over
+
+
+@pytest.mark.parametrize(("age", "is_quoted"), [(5, True), (90, False)])
+def test_error_of_an_earlier_fault_on_another_node_is_not_repeated(age: int, is_quoted: bool) -> None:
+    view = view_of(STOPPED, "start!")
+    earlier = AgentAction("db", "node0", "start", NOW - 5 - age, exit_code=1, reason="No space left on device")
+    counts = {"db": {"node0": 1_000_000, "node1": 1_000_000}}
+    view = replace(view, cib=replace(view.cib, failures=(earlier, *view.cib.failures), fail_counts=counts))
+    view = replace(view, state=replace(view.state, nodes=(PacemakerNode("node0", online=True), *view.state.nodes)))
+    finding = only_finding(view)
+    assert "node0" in finding.what
+    assert ("No space left" in repr(finding)) is is_quoted
+
+
+def test_loop_does_not_keep_the_diagnosis_of_another_problem_that_has_ended() -> None:
+    loop = Finding(Severity.ERROR, "restarts", "", "node1", disturbs=("node1", "web"), role=Role.PROBLEM, basis=SEEN)
+    check = Finding(Severity.ERROR, "service-check-failed", "", place="web", role=Role.PROBLEM, basis=SEEN)
+    failing = frozenset({HealthProblem(HealthKind.CHECK_FAILED, "web", "node2")})
+    assert has_same_symptoms(failing, frozenset(), [loop])
+    assert not has_same_symptoms(failing, frozenset(), [loop, check])
+
+
+def test_record_of_an_earlier_fault_does_not_hide_a_later_failure() -> None:
+    running = Resource("db", AGENT, ("node1",))
+    view = view_of(running, "monitor! stop start")
+    earlier = AgentAction("db", "node0", "start", NOW - 300, exit_code=1)
+    counts = {"db": {"node0": 1_000_000, "node1": 1}}
+    view = replace(view, cib=replace(view.cib, failures=(earlier, *view.cib.failures), fail_counts=counts))
+    view = replace(view, state=replace(view.state, nodes=(PacemakerNode("node0", online=True), *view.state.nodes)))
+    times = {finding.code: finding.at for finding in running_findings(view)}
+    assert times == {"resource-failed-once": NOW - 15, "resource-no-failover": NOW - 300}

@@ -17,7 +17,7 @@ from corotui.cluster.short_names import comparable_name
 from corotui.diagnosis.incidents.model import Incident
 from corotui.diagnosis.log_context.focus import LogFocus
 from corotui.diagnosis.log_context.incidents import incident_focus, is_unexplained
-from corotui.diagnosis.log_context.kinds import LOGINS
+from corotui.diagnosis.log_context.kinds import OWN_LINES
 from corotui.diagnosis.log_context.novelty import USUAL_PERIOD, LogSample, NewLine
 from corotui.diagnosis.log_context.result import LogExcerpt, Omission, OmissionKind, new_lines_of
 from corotui.monitor.model import LoggedLine
@@ -37,7 +37,7 @@ _MIN_BASELINE = 600.0
 _MAX_BLOCKS = 3  # of one file, on each side of the moment
 _MAX_LINES = 400_000  # of all files
 _PROBED_LINES = 50  # at each end of a block
-_LOGINS = regex(LOGINS)
+_OWN_LINES = regex(OWN_LINES)
 _NUMBER = regex(r"\d+")
 
 
@@ -113,7 +113,9 @@ class _Sampler:
             return None
         period = replace(self._period, until=max(self._at, min(self._period.until, self._ended)))
         sample = LogSample(period, list(self._during.values()), list(self._before.values()))
-        return new_lines_of(self._focus, sample, self._omissions)
+        guessed = {item.line.node for item in sample.during if item.line.program.startswith("/")}
+        unplaced = guessed - {clock.node for clock in self._clocks.values()}
+        return new_lines_of(self._focus, replace(sample, unplaced=frozenset(unplaced)), self._omissions)
 
     def _near_moment(self, place: ArchivePlace, blocks: Iterable[bytes]) -> Iterator[bytes]:
         """Yield the blocks of the period that are nearest to the moment, and the kinds of line in the hour before.
@@ -171,7 +173,7 @@ class _Sampler:
         parsed = parse_line(text)
         if parsed is not None and parsed.host:
             stamp, host, program, message = parsed.stamp, parsed.host, parsed.program, parsed.text
-            if _LOGINS.search(f"{program} {message}") or (program == "systemd" and parsed.pid not in (None, 1)):
+            if _OWN_LINES.search(f"{program} {message}") or (program == "systemd" and parsed.pid not in (None, 1)):
                 return None
         elif found := find_stamp(text):
             stamp, host, program, message = found.stamp, node_of(place.path), f"/{place.path.name}", text

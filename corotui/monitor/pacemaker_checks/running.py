@@ -16,7 +16,13 @@ from corotui.monitor.pacemaker_checks.obstacle_text import (
     obstacle_evidence,
     obstacle_remedies,
 )
-from corotui.monitor.pacemaker_checks.obstacles import Obstacle, ObstacleKind, failure_obstacle, health_obstacles
+from corotui.monitor.pacemaker_checks.obstacles import (
+    Obstacle,
+    ObstacleKind,
+    failure_obstacle,
+    health_obstacles,
+    latest_first,
+)
 from corotui.monitor.pacemaker_checks.outages import basis_of, code_of, is_active_twice, loop_finding
 from corotui.monitor.pacemaker_checks.placement import address_findings, misplaced_findings, read_only_findings
 from corotui.monitor.pacemaker_checks.reasons import explain, unmanaged_obstacle
@@ -63,6 +69,9 @@ def running_findings(view: PacemakerView) -> Iterator[Finding]:
             yield repeated
         elif obstacles := lost_nodes(view, resource):
             unprotected.setdefault(obstacles, _unprotected(view, resource, obstacles))
+            is_old = all(item.failure is not None and view.is_of_earlier_fault(item.failure) for item in obstacles)
+            if is_old and (failed := _recovered(view, resource)):
+                yield failed
         elif failed := _recovered(view, resource):
             yield failed
     yield from unprotected.values()
@@ -157,6 +166,7 @@ def _orphan(view: PacemakerView, resource: Resource) -> Finding:
 
 
 def _unprotected(view: PacemakerView, resource: Resource, obstacles: tuple[Obstacle, ...]) -> Finding:
+    obstacles = latest_first(view, obstacles)
     reasons = describe(obstacles)
     recovers = view.scheduler.recovers.get(resource.name)
     has_failover = recovers or not all(alternatives(view, resource).values())
@@ -181,6 +191,7 @@ def _unprotected(view: PacemakerView, resource: Resource, obstacles: tuple[Obsta
         why=why,
         evidence=obstacle_evidence(view, resource, obstacles),
         remedies=obstacle_remedies(view, resource, obstacles),
+        at=max((failure.at for failure in failures), default=None),
         basis=REPORTED if has_failover or is_replicated or recovers is not None else inferred(_SIMULATE),
     )
 
@@ -237,6 +248,7 @@ def _recovered(view: PacemakerView, resource: Resource) -> Finding | None:
         evidence=obstacle_evidence(view, resource, obstacles),
         remedies=(failure_remedy(view, resource, may_fail_again=is_current or failures[0].task != "monitor"),),
         breaks=services_of(view, [resource.name]) if is_ignored else (),  # nothing shows that it works again
+        at=None if is_ignored or resource.failed_on else failures[0].at,
         basis=REPORTED,
     )
 

@@ -27,6 +27,7 @@ from corotui.diagnosis.incidents.model import (
     IncidentReport,
     TriggerKind,
 )
+from corotui.diagnosis.incidents.present import last_onset
 from corotui.diagnosis.incidents.text import cause_text, fencing_text, headline, short_cause, trigger_text
 from corotui.monitor.stability.model import MANY_FAILURES
 from corotui.monitor.stability.model import RECENT as LOSS_PERIOD
@@ -41,6 +42,7 @@ RECENT: Final = 24 * 3600
 _MAX_LISTED = 5
 _COMPARE_TIMES = "Compare that time with the logs of the hypervisor or BMC, and of the switches."
 _SAME_LOSS = 10.0  # seconds by which the nodes' times for one loss can differ
+_SAME_FAILURE = 40.0  # seconds; the CIB can have the beginning of an action that has timed out
 _STOPS = (
     IncidentKind.PLANNED_STOP,
     IncidentKind.PLANNED_REBOOT,
@@ -81,6 +83,7 @@ def incident_finding(incident: Incident, command: str = "") -> Finding:
         why=why,
         evidence=tuple(Evidence(fact, source="logs") for fact in facts[:_MAX_LISTED]),
         remedies=(Remedy("review the incident", privileged=False, manual=f"Run `{command}` for the details."),),
+        at=last_onset(incident),
         basis=REPORTED if is_certain else inferred(_COMPARE_TIMES),
     )
 
@@ -120,6 +123,8 @@ def with_incidents(
             explained.append(_explained(finding, incidents))
         elif finding.severity is not Severity.INFO:  # repeated losses are a problem of their own
             explained.append(finding)
+    if recent[-1] is not main:  # the latest failure is what the operator asks about
+        return (_recent_finding(recent[-1:]), _recent_finding(recent[:-1]), *explained)
     return (_recent_finding(recent), *explained)
 
 
@@ -146,7 +151,9 @@ def _onset_finding(incident: Incident) -> Finding:
     # The problem that explains the incident outranks the cause that the logs suggest.
     what = f"{headline(incident)} at {format_datetime(incident.result_at)}."
     finding = incident_finding(incident)
-    return replace(finding, what=what, why="", about=failed_subjects(incident), basis=finding.basis.without_test())
+    return replace(
+        finding, what=what, why="", at=None, about=failed_subjects(incident), basis=finding.basis.without_test()
+    )
 
 
 def _repeatedly_fenced_for_resources(incidents: Sequence[Incident], now: float) -> set[str]:
@@ -180,7 +187,9 @@ def _without_requested_losses(
 def _is_reported(incident: Incident, finding: Finding) -> bool:
     """True if a current finding reports the failure of a resource, daemon or fencing that the incident consists of."""
     if incident.kind is IncidentKind.RESOURCE_FAILED:
-        return incident.trigger.subject in (finding.place, *finding.alike) and _is_current_problem(finding)
+        is_earlier = finding.at is not None and finding.at < incident.start - _SAME_FAILURE
+        is_same = incident.trigger.subject in (finding.place, *finding.alike)
+        return is_same and _is_current_problem(finding) and not is_earlier
     if incident.kind is IncidentKind.FENCING_FAILED:
         return finding.code == "node-unclean" and finding.node in incident.nodes
     is_daemon = incident.kind is IncidentKind.DAEMON_FAILED and finding.severity is Severity.ERROR

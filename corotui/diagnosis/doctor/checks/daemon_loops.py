@@ -8,7 +8,7 @@ from math import inf
 from corotui.cluster.basis import REPORTED, inferred
 from corotui.cluster.commands import command
 from corotui.cluster.extent import belongs_to, lasting, moment
-from corotui.cluster.finding import RESTARTS, Evidence, Finding, Remedy, Severity
+from corotui.cluster.finding import PACEMAKER_RESTARTS, RESTARTS, Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_clock
 from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.checks.shared.repetition import disturbed_by_node
@@ -19,7 +19,6 @@ from corotui.monitor.pacemaker_checks.failures import quotation
 from corotui.monitor.stability.recurrence import GRACE, has_rhythm, is_overdue, overdue_in
 from corotui.stack.logs.failure_logs import DAEMON_TAGS, daemon_errors
 
-PACEMAKER_RESTARTS = "pacemaker-restarts"
 _NAMES = {"corosync": "corosync", "pacemaker": "Pacemaker"}
 _LONGEST_PAUSE = 1000.0  # seconds between two ends of a loop; a job may run every quarter of an hour
 _SHORT_PAUSE = 60.0  # seconds within which a second crash is a loop
@@ -35,21 +34,27 @@ def daemon_loops(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Find
         ends = _ongoing_series(node, daemon)
         if not ends:
             continue
-        if has_stopped_timer(node, daemon):
+        if has_lost_its_job(node, daemon):
             return
         finding = _crash_loop(node, ends) if ends[-1].status else _stop_loop(node, ends)
         if finding is not None:
-            yield replace(finding, disturbs=disturbed_by_node(context, node.name))
+            # Between two rounds, nothing is broken.
+            at = None if context.is_outside_ring(node.name) or node.is_down else ends[-1].at - node.clock_offset
+            yield replace(finding, disturbs=disturbed_by_node(context, node.name), at=at)
             return
 
 
-def has_stopped_timer(node: NodeEvidence, daemon: str) -> bool:
-    """True if a timer kept restarting the daemon, and has been stopped since."""
+def has_lost_its_job(node: NodeEvidence, daemon: str) -> bool:
+    """True if a timer or a cron job kept restarting the daemon, and has been stopped or removed since."""
     ends = _ongoing_series(node, daemon)
     if not ends or ends[-1].status:
         return False
     job = _common_job(node, ends[-_COMPARED:])
-    return job is not None and node.runs.stopped_timers.get(job.unit, -inf) >= _requested_at(node, ends[-1])
+    if job is None:
+        return False
+    if job.unit:
+        return node.runs.stopped_timers.get(job.unit, -inf) >= _requested_at(node, ends[-1])
+    return job.command in node.runs.removed_jobs
 
 
 def _ongoing_series(node: NodeEvidence, daemon: str) -> list[DaemonEnd]:
