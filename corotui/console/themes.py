@@ -64,7 +64,7 @@ def _make_palette(theme: Theme, colors: Mapping[StyleName, str], background: str
         styles["key"] = styles["accent"] + Style(bold=True)
         styles["selected"] = Style(color=background, bgcolor=colors["accent"], bold=True)
         styles["edge"] = Style(color=colors["accent"], bgcolor=colors["accent"])
-        return styles | _BARS
+        return {**styles, **_BARS}
 
     return Palette(
         theme,

@@ -7,7 +7,7 @@ sshd does not detect a network failure on an idle connection (ClientAliveInterva
 
 The process also reads and writes the node's record of unfinished changes, so that only the lock holder can change it.
 
-The process logs when it takes and releases the lock, so that `corotui why` can attribute a restart to corotui.
+The process logs when it takes and releases the lock, so that `corotui why` can name the operator of a step.
 """
 
 import asyncio
@@ -63,7 +63,7 @@ done
 read -r name </proc/sys/kernel/hostname
 echo "node $id $name"
 held= last=
-announce() (exec 9>&- >/dev/null 2>&1; logger -t corotui "corotui change: $1, user $operator" &)
+announce() (exec 9>&- >/dev/null 2>&1; logger -t corotui "corotui change: $1, user $operator$2" &)
 save() {{
   [ "$1" = "$last" ] && return
   last=$1
@@ -89,7 +89,7 @@ while IFS= read -r -t {LEASE} line && [ -n "$line" ]; do
     held=yes
     operator=${{line#*'"operator": "'}}
     operator=${{operator%%'"'*}}
-    announce begin
+    announce begin ' (its steps follow)'
     record=
     [ ! -f "$records/record" ] || read -r -n 8000 record <"$records/record"
     if save "${{line#* }}"; then printf 'held %s\\n' "$record"; else echo "error cannot write $dir/holder"; fi ;;

@@ -64,7 +64,7 @@ def render_legend(timeline: Timeline) -> StyledLine:
     used = {mark for lane in timeline.lanes for mark in lane.marks}
     if timeline.token.has_trouble:
         used.update(timeline.token.marks)
-    entries = []
+    entries: list[StyledLine] = []
     for mark, (glyph, style, meaning) in _MARKS.items():
         if mark in used:
             entries.append(StyledLine("  " if entries else "", (glyph, style), faint(f" {meaning}")))

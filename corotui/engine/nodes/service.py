@@ -54,8 +54,13 @@ if {_DISABLED_BY_COROTUI}; then section pacemaker-disabled true; fi
 {stack_query.SECTIONS}"""
 """Shell code that prints the output sections that `parse_pacemaker` needs besides `service` and `processes`."""
 
+_NOTE_STOP = "timeout 3 logger -t corotui 'corotui step: stop {}' </dev/null >/dev/null 2>&1"
+"""Shows `why` and the doctor that the next stop is corotui's; see stack/logs/own_changes.py. It may fail."""
+_NOTE_COROSYNC_STOP = _NOTE_STOP.format("corosync")
+
 _STOP_PACEMAKER = RemoteScript(
-    """\
+    f"""\
+{_NOTE_STOP.format("pacemaker")}
 if [ -d /run/systemd/system ]; then systemctl stop pacemaker; else service pacemaker stop; fi </dev/null >&2
 tries=0
 while [ -n "$(daemon_pids pacemakerd)" ]; do
@@ -229,8 +234,9 @@ RESET_AND_START_DEVICE = "systemctl reset-failed corosync-qdevice 2>/dev/null; s
 # A manually started corosync is unknown to the service manager but holds the lock and the ports, so it gets a signal.
 # The 1.4 init script returns 1 even on success, so the process list determines whether the stop worked.
 _STOP = RemoteScript(
-    """\
+    f"""\
 shift
+{_NOTE_COROSYNC_STOP}
 eval "$1" </dev/null >&2
 tries=0
 while pids=$(daemon_pids corosync) && [ -n "$pids" ]; do
@@ -245,11 +251,14 @@ done
 )
 """Script that runs a stop command and terminates any remaining corosync process. Exits with 0 only if none is left."""
 
+_NOTE_RESTART = RemoteScript(f"{_NOTE_COROSYNC_STOP}\n", name="note", reuse_shell=True)
+
 _KILL_AFTER = 20
 """Seconds to wait before killing a hung corosync. Stopping the service hangs too, and systemd would wait 90 s."""
 _KILL = RemoteScript(
-    """\
+    f"""\
 shift
+{_NOTE_COROSYNC_STOP}
 limit "$2" sh -c "$1" </dev/null >&2
 pids=$(daemon_pids corosync)
 [ -z "$pids" ] || kill -KILL $pids
@@ -318,6 +327,8 @@ async def _start(node: NodePlan, shell: Shell, *, is_restart: bool) -> None:
     line = manager.command("restart" if is_restart or (has_systemd and has_init_script) else "start")
     # A rollback is verified by the daemon's settings. It is complete if the failed change has left the old daemon.
     restarted_at = time.monotonic() if is_restart and not node.is_rollback else None
+    if is_restart:
+        await _NOTE_RESTART.run(shell)
     for _ in range(_INIT_SCRIPT_TRIES if has_init_script else 1):
         result = await shell.run(line, privileged=True, timeout=LIMIT + node.start_delay)
         if not result.ok:
