@@ -11,7 +11,7 @@ from textual.strip import Strip
 from textual.widget import Widget
 
 from corotui.console.render.layout import BLANK, EMPTY_LINE, StyledLine
-from corotui.console.render.picture.parts import NO_ADDITIONS, Additions, Picture
+from corotui.console.render.picture.parts import NO_OVERLAY, Overlay, Picture
 from corotui.console.render.ring import LinkItem
 from corotui.console.terminal.app import ConsolePart
 from corotui.monitor.ring_shape import RingShape
@@ -44,7 +44,7 @@ class RingPicture(ConsolePart, Widget, can_focus=True):
         self.picture = Picture()
         """What is drawn."""
         self._shape = RingShape((), ())
-        self._additions = NO_ADDITIONS
+        self._overlay = NO_OVERLAY
         self._restyle: Restyle | None = None
         self._room = (0, 0)
         self._chosen: object = None
@@ -78,11 +78,11 @@ class RingPicture(ConsolePart, Widget, can_focus=True):
         self._redraw()
         self.post_message(self.Moved())
 
-    def set_shape(self, shape: RingShape, additions: Additions = NO_ADDITIONS, restyle: Restyle | None = None) -> None:
+    def set_shape(self, shape: RingShape, overlay: Overlay = NO_OVERLAY, restyle: Restyle | None = None) -> None:
         """Set what to draw. `restyle` is applied to each line. Call `fit` afterwards."""
-        if (shape, additions) != (self._shape, replace(self._additions, selected=None)):
+        if (shape, overlay) != (self._shape, replace(self._overlay, selected=None)):
             self._shape = shape
-            self._additions = additions
+            self._overlay = overlay
             self._drawn.clear()
         if restyle is not self._restyle:
             self._restyle = restyle
@@ -91,11 +91,11 @@ class RingPicture(ConsolePart, Widget, can_focus=True):
     def measure(self, width: int, height: int) -> Picture:
         """Return the picture that `fit` would show. See `draw_ring` for the limits."""
         selected = self.selected if self.has_focus else None
-        if selected != self._additions.selected:
-            self._additions = replace(self._additions, selected=selected)
+        if selected != self._overlay.selected:
+            self._overlay = replace(self._overlay, selected=selected)
             self._drawn.clear()
         if (width, height) not in self._drawn:
-            self._drawn[width, height] = draw_ring(self._shape, width - MARGINS, height, self._additions)
+            self._drawn[width, height] = draw_ring(self._shape, width - MARGINS, height, self._overlay)
         return self._drawn[width, height]
 
     def fit(self, width: int, height: int) -> None:

@@ -12,7 +12,7 @@ from corotui.monitor.overview.nodes import NodeCondition, OverviewNode, overview
 from corotui.monitor.quorum import QuorumRules, members_without_device, running_rules, tolerated_failures
 
 
-class Standing(Enum):
+class SideStanding(Enum):
     """What a group of nodes can do."""
 
     QUORATE = auto()
@@ -22,10 +22,10 @@ class Standing(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Partition:
+class RingSide:
     """Nodes that agree on one membership, or all nodes that are outside of any."""
 
-    standing: Standing
+    standing: SideStanding
     nodes: tuple[OverviewNode, ...]
     votes: int | None = None
     """Including those of the quorum device. None if votes are not counted."""
@@ -73,7 +73,7 @@ class DeviceShape:
 
 
 @dataclass(frozen=True, slots=True)
-class Votes:
+class VoteCount:
     """The votes of the first partition."""
 
     present: int
@@ -87,10 +87,10 @@ class Votes:
 class RingShape:
     """A picture's worth of facts. It has no latency or age, so it changes only when the ring does."""
 
-    partitions: tuple[Partition, ...]
+    partitions: tuple[RingSide, ...]
     """The side with quorum comes first, then the larger ones, and the nodes outside last."""
     links: tuple[LinkShape, ...]
-    votes: Votes | None = None
+    votes: VoteCount | None = None
     """None if no node counts votes, as in corosync 1.4 without a quorum provider."""
     device: DeviceShape | None = None
     is_quorum_known: bool = True
@@ -104,7 +104,7 @@ class RingShape:
     @property
     def is_split(self) -> bool:
         """True if corosync runs in more than one partition."""
-        return sum(partition.standing is not Standing.OUTSIDE for partition in self.partitions) > 1
+        return sum(partition.standing is not SideStanding.OUTSIDE for partition in self.partitions) > 1
 
     @property
     def troubled_nodes(self) -> list[str]:
@@ -124,10 +124,10 @@ def ring_shape(ring: Ring, nodes: Sequence[OverviewNode] | None = None) -> RingS
     views = responding_views(ring.nodes)
     groups = _memberships(ring, views)
     partitions = [_partition(ring, names, views, known) for names in groups]
-    partitions.sort(key=lambda partition: (partition.standing is not Standing.QUORATE, -len(partition.nodes)))
+    partitions.sort(key=lambda partition: (partition.standing is not SideStanding.QUORATE, -len(partition.nodes)))
     placed = {name for names in groups for name in names}
     if outside := tuple(node for name, node in known.items() if name not in placed):
-        partitions.append(Partition(Standing.OUTSIDE, outside))
+        partitions.append(RingSide(SideStanding.OUTSIDE, outside))
     first = [view for view in views if partitions and view.name in partitions[0].names]
     return RingShape(
         tuple(partitions),
@@ -151,26 +151,26 @@ def _memberships(ring: Ring, views: Sequence[NodeView]) -> list[tuple[str, ...]]
 
 def _partition(
     ring: Ring, names: Collection[str], views: Sequence[NodeView], known: dict[str, OverviewNode]
-) -> Partition:
+) -> RingSide:
     own = [view for view in views if view.name in names]
     nodes = [node for name, node in known.items() if name in names]
     # A member that the cluster directory does not list is known only to its peers.
     nodes += [OverviewNode(name, NodeCondition.MEMBER) for name in names if name not in known]
     is_quorate = any(view.quorate for view in own) or (ring.quorate and names == ring.members)
-    return Partition(
-        Standing.QUORATE if is_quorate else Standing.INQUORATE,
+    return RingSide(
+        SideStanding.QUORATE if is_quorate else SideStanding.INQUORATE,
         tuple(nodes),
         min((view.total_votes for view in own if view.total_votes is not None), default=None),
         any(view.device is not None and bool(view.device.votes) for view in own),
     )
 
 
-def _votes(ring: Ring, partition: Partition, views: Sequence[NodeView]) -> Votes | None:
+def _votes(ring: Ring, partition: RingSide, views: Sequence[NodeView]) -> VoteCount | None:
     rules = _rules(ring, views)
     if partition.votes is None or rules.needed is None or rules.expected is None:
         return None
-    may_fail = tolerated_failures(rules, partition.names) if partition.standing is Standing.QUORATE else None
-    return Votes(partition.votes, max(rules.expected, partition.votes), rules.needed, may_fail)
+    may_fail = tolerated_failures(rules, partition.names) if partition.standing is SideStanding.QUORATE else None
+    return VoteCount(partition.votes, max(rules.expected, partition.votes), rules.needed, may_fail)
 
 
 def _rules(ring: Ring, views: Sequence[NodeView]) -> QuorumRules:

@@ -7,9 +7,9 @@ import pytest
 from corotui.console.render.grid import GridItem
 from corotui.console.render.ring import LinkItem
 from corotui.console.themes import THEME_NAMES, choose_palette, palette_named, remembered_theme
-from tests.console.test_overview import diagnosed
 from tests.support import console_states, overviews, reviews
 from tests.support.open_console import Console, console
+from tests.support.overviews import diagnosed
 from tests.support.ring_shapes import cut_off, make_ring, names, state_of
 from tests.support.states import NOW
 

@@ -9,18 +9,17 @@ from corotui.changes.actions.requests import CleanupRequest, MaintenanceRequest,
 from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.model import ClientProbe
-from corotui.cluster.subject import Part, Role, Subject
+from corotui.cluster.subject import Part, Subject
 from corotui.console.app import load_workflow
 from corotui.console.keymap.reader import read_keymap
 from corotui.console.render.grid import FENCE_DEVICES, GridItem, render_cell
 from corotui.console.render.header import known_fencing, render_header
 from corotui.console.render.labelled import as_sentence
 from corotui.console.render.layout import RenderContext
-from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
+from corotui.diagnosis.doctor.guidance import Guidance
 from corotui.diagnosis.review.model import TrialStatus
 from corotui.directory.directory import Directory
 from corotui.monitor.changes.unfinished import UnfinishedChange
-from corotui.monitor.diagnosis_trigger import symptoms_of
 from corotui.monitor.health import HealthKind
 from corotui.monitor.overview.grid import GridCell, InstanceState
 from corotui.monitor.overview.model import make_overview
@@ -37,7 +36,7 @@ from corotui.workflow.fencing_stage import FencingStage
 from corotui.workflow.state import Step
 from tests.support import console_states, fencing_states, overviews
 from tests.support.open_console import Console, console
-from tests.support.overviews import DB, NODES, POWER
+from tests.support.overviews import DB, NODES, POWER, diagnosed
 from tests.support.stability import with_past
 from tests.support.states import NOW
 
@@ -264,12 +263,6 @@ ONLY_NODE1 = replace(overviews.scores(1, 2, 1), devices=(FenceDevice("ipmi", "fe
 )
 def test_header_reports_only_what_is_known_about_fencing(state, stage: FencingStage) -> None:
     assert known_fencing(state, make_overview(state.ring), NOW) is stage
-
-
-def diagnosed(state, finding=console_states.FIREWALL, **fields):
-    problem = replace(finding, role=Role.PROBLEM)
-    diagnosis = Diagnosis(NOW, symptoms_of(state.ring), (problem,), is_complete=True, guidance=Guidance("", problem))
-    return replace(state, diagnosis=replace(diagnosis, **fields))
 
 
 async def test_overview_shows_the_cause_and_f_diagnoses_again_before_it_plans_the_step() -> None:

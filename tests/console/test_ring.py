@@ -133,7 +133,7 @@ async def test_cursor_selects_a_token_loss_and_enter_opens_its_incident(director
         assert "unstable" in ui.lines[0]
         assert f"{format_clock(loss.at)} ! the token was lost" in await press_and_read(ui, "<")
         lane = next(line for line in ui.lines if "✗━" in line)
-        assert lane.split()[0] == "node2"
+        assert lane.split()[1] == "node2"
         assert next(line for line in ui.lines if "▲" in line).index("▲") == lane.index("✗")
         await ui.press("enter")
         assert ui.pane.heading == "Incidents"

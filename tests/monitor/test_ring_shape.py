@@ -7,22 +7,22 @@ import pytest
 from corotui.diagnosis.review.model import Component, SingleFailure
 from corotui.diagnosis.review.shape import shape_after
 from corotui.monitor.quorum import QuorumRules, tolerated_failures
-from corotui.monitor.ring_shape import BrokenPath, LinkShape, Standing, Votes, ring_shape
+from corotui.monitor.ring_shape import BrokenPath, LinkShape, SideStanding, VoteCount, ring_shape
 from tests.support.ring_shapes import cut_off, make_ring, names
 
 
-def sides(shape) -> list[tuple[Standing, tuple[str, ...]]]:
+def sides(shape) -> list[tuple[SideStanding, tuple[str, ...]]]:
     return [(partition.standing, partition.names) for partition in shape.partitions]
 
 
 def test_side_with_quorum_comes_first_and_nodes_without_an_answer_last() -> None:
     shape = ring_shape(make_ring(names(2, 3), names(4, 7), dead=names(1, 1)))
     assert sides(shape) == [
-        (Standing.QUORATE, names(4, 7)),
-        (Standing.INQUORATE, names(2, 3)),
-        (Standing.OUTSIDE, ("node1",)),
+        (SideStanding.QUORATE, names(4, 7)),
+        (SideStanding.INQUORATE, names(2, 3)),
+        (SideStanding.OUTSIDE, ("node1",)),
     ]
-    assert shape.votes == Votes(present=4, expected=7, needed=4, may_fail=0)
+    assert shape.votes == VoteCount(present=4, expected=7, needed=4, may_fail=0)
     assert all(link.is_whole for link in shape.links), "the gap between the sides is no fault of a link"
 
 
@@ -30,14 +30,14 @@ def test_last_report_of_a_lost_node_does_not_make_a_second_partition() -> None:
     before = make_ring(names(1, 3))
     after = make_ring(names(1, 2), dead=("node3",))
     ring = replace(after, nodes=(*after.nodes[:2], before.nodes[2]))
-    assert sides(ring_shape(ring)) == [(Standing.QUORATE, names(1, 2)), (Standing.OUTSIDE, ("node3",))]
+    assert sides(ring_shape(ring)) == [(SideStanding.QUORATE, names(1, 2)), (SideStanding.OUTSIDE, ("node3",))]
 
 
 def test_member_without_ssh_is_drawn_as_its_peers_see_it() -> None:
     ring = make_ring(names(1, 3))
     silent = replace(ring.nodes[2], reachable=False, running=False, members=(), links=())
     shape = ring_shape(replace(ring, nodes=(*ring.nodes[:2], silent)))
-    assert sides(shape) == [(Standing.QUORATE, names(1, 3))]
+    assert sides(shape) == [(SideStanding.QUORATE, names(1, 3))]
     assert shape.troubled_nodes == ["node3"]
 
 
@@ -70,7 +70,7 @@ def test_corosync_without_links_and_votes_still_has_a_shape() -> None:
     ring = make_ring(names(1, 3))
     unreported = {"links": (), "votes": None, "expected_votes": None, "total_votes": None, "quorum": None}
     shape = ring_shape(replace(ring, nodes=tuple(replace(view, **unreported) for view in ring.nodes)))
-    assert (sides(shape), shape.links, shape.votes) == ([(Standing.QUORATE, names(1, 3))], (LinkShape(0),), None)
+    assert (sides(shape), shape.links, shape.votes) == ([(SideStanding.QUORATE, names(1, 3))], (LinkShape(0),), None)
 
 
 @pytest.mark.parametrize(
@@ -90,4 +90,4 @@ def test_supposed_failure_of_the_device_takes_its_vote_away() -> None:
     present = ring_shape(make_ring(names(1, 2), device_side=0))
     after = shape_after(present, SingleFailure(Component.DEVICE, "10.77.0.9", survivors=names(1, 2), votes=2))
     assert [(side.names, side.has_device_vote) for side in after.partitions] == [(names(1, 2), False)]
-    assert after.votes == Votes(present=2, expected=3, needed=2)
+    assert after.votes == VoteCount(present=2, expected=3, needed=2)

@@ -4,6 +4,9 @@ from dataclasses import replace
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.model import Cluster, Node
+from corotui.cluster.subject import Role
+from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
+from corotui.monitor.diagnosis_trigger import symptoms_of
 from corotui.monitor.events.kinds import EventFields, EventKind
 from corotui.monitor.model import LinkView, NodeView, Ring, RingEvent, RunningOperation
 from corotui.monitor.pacemaker_checks.findings import with_pacemaker
@@ -150,3 +153,10 @@ def proxmox() -> WorkflowState:
         HaGuest("vm:102", "node2", "migrate"),
     )
     return replace(base, ring=replace(base.ring, nodes=views, ha=HaStatus(NOW, guests, "node1")))
+
+
+def diagnosed(state, finding=console_states.FIREWALL, **fields):
+    """Return the state with a complete diagnosis that has one problem. `fields` replace those of the diagnosis."""
+    problem = replace(finding, role=Role.PROBLEM)
+    diagnosis = Diagnosis(NOW, symptoms_of(state.ring), (problem,), is_complete=True, guidance=Guidance("", problem))
+    return replace(state, diagnosis=replace(diagnosis, **fields))

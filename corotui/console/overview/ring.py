@@ -6,7 +6,7 @@ from corotui.cluster.phrasing import format_count
 from corotui.console.controls import BORDERS, Panel
 from corotui.console.render.layout import EMPTY_LINE, STALE_AFTER, StyledLine, faint, mark
 from corotui.console.render.overview import leader_word
-from corotui.console.render.picture.parts import NO_ADDITIONS, Additions, describe_access, node_look
+from corotui.console.render.picture.parts import NO_OVERLAY, Overlay, describe_access, node_look
 from corotui.console.render.reboot import planned_condition
 from corotui.console.render.ring import as_planned, render_pmxcfs
 from corotui.console.ring_picture import MARGINS, Restyle, RingPicture
@@ -49,10 +49,8 @@ class RingPanel(Panel):
         restyle: Restyle | None = as_planned if is_planned else None
         if now - max((view.taken_at for view in ring.nodes), default=now) >= STALE_AFTER and ring.any_reachable:
             restyle = _dimmed
-        additions = Additions(
-            roles=self._roles, planned=planned, leader=leader_word(ring), last_line=render_pmxcfs(ring)
-        )
-        self.picture.set_shape(self.shape, additions, restyle)
+        overlay = Overlay(roles=self._roles, planned=planned, leader=leader_word(ring), last_line=render_pmxcfs(ring))
+        self.picture.set_shape(self.shape, overlay, restyle)
 
     def heights(self, width: int) -> tuple[int, int]:
         """Return the lines of the smallest and of the most detailed picture in a panel of this width."""
@@ -71,7 +69,7 @@ class RingPanel(Panel):
         if node is None or picture.picture.names_nodes or not picture.has_focus:
             return EMPTY_LINE
         remarks = (
-            node_look(node, NO_ADDITIONS).word,
+            node_look(node, NO_OVERLAY).word,
             leader_word(self._ring) if self._ring and node.is_dc else "",
             describe_access(node),
         )

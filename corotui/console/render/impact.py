@@ -1,19 +1,19 @@
 """Renders the impact of a plan, for the Rollout step and for confirmation dialogs."""
 
-from corotui.console.render.labelled import UNLIMITED, Entry, render_entries
+from corotui.console.render.labelled import UNLIMITED, Statement, render_entries
 from corotui.console.render.layout import RenderContext, Row, sections
 from corotui.engine.approve.plan_text import PlanText
 
 
 def render_plan_text(text: PlanText, context: RenderContext) -> list[Row]:
     """Return a plan without its details. What clients will notice comes first, and nothing is cut."""
-    harms = [Entry("Clients", sentence, "broken", UNLIMITED, glyph="failed") for sentence in text.outages]
+    harms = [Statement("Clients", sentence, "broken", UNLIMITED, glyph="failed") for sentence in text.outages]
     if text.effects:
-        harms.append(Entry("Clients", " ".join(text.effects), "strong", UNLIMITED))
-    harms += [Entry("Risks", sentence, "needs", UNLIMITED, glyph="needs") for sentence in text.risks]
+        harms.append(Statement("Clients", " ".join(text.effects), "strong", UNLIMITED))
+    harms += [Statement("Risks", sentence, "needs", UNLIMITED, glyph="needs") for sentence in text.risks]
     if not (harms or text.assurances):
         return context.text(*text.steps)  # a question needs no label
-    course = [Entry("Steps", sentence, "", UNLIMITED) for sentence in text.steps]
+    course = [Statement("Steps", sentence, "", UNLIMITED) for sentence in text.steps]
     if text.assurances:
-        course.append(Entry("Safety", " ".join(text.assurances), "context", UNLIMITED))
+        course.append(Statement("Safety", " ".join(text.assurances), "context", UNLIMITED))
     return sections(render_entries(harms, context), render_entries(course, context))

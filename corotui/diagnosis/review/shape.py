@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from corotui.diagnosis.review.model import Component, SingleFailure
 from corotui.monitor.overview.nodes import NodeCondition, OverviewNode
-from corotui.monitor.ring_shape import LinkShape, Partition, RingShape, Standing
+from corotui.monitor.ring_shape import LinkShape, RingShape, RingSide, SideStanding
 
 
 def shape_after(present: RingShape, failure: SingleFailure) -> RingShape:
@@ -13,8 +13,8 @@ def shape_after(present: RingShape, failure: SingleFailure) -> RingShape:
     kept = tuple(OverviewNode(node.name, condition) for node in present.nodes if node.name in failure.survivors)
     lost = [OverviewNode(node.name, NodeCondition.LOST) for node in present.nodes if node.name not in failure.survivors]
     has_device_vote = present.partitions[0].has_device_vote and failure.component is not Component.DEVICE
-    standing = Standing.QUORATE if failure.keeps_quorum else Standing.INQUORATE
-    partitions = [Partition(standing, kept, failure.votes, has_device_vote), Partition(Standing.OUTSIDE, tuple(lost))]
+    standing = SideStanding.QUORATE if failure.keeps_quorum else SideStanding.INQUORATE
+    partitions = [RingSide(standing, kept, failure.votes, has_device_vote), RingSide(SideStanding.OUTSIDE, tuple(lost))]
     links = []
     for link in present.links:
         has_failed = failure.component is Component.LINK and str(link.number) == failure.subject

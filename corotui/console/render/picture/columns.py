@@ -7,8 +7,8 @@ from corotui.cluster.short_names import table_labels
 from corotui.console.render.layout import BLANK, EMPTY_LINE, GLYPHS, Piece, StyledLine, StyleName, faint, line_of
 from corotui.console.render.picture.parts import (
     LABEL,
-    Additions,
     Bus,
+    Overlay,
     Picture,
     Spot,
     describe_access,
@@ -20,7 +20,7 @@ from corotui.console.render.picture.parts import (
     wire,
 )
 from corotui.monitor.overview.nodes import OverviewNode
-from corotui.monitor.ring_shape import DeviceShape, Partition, RingShape
+from corotui.monitor.ring_shape import DeviceShape, RingShape, RingSide
 
 _MIN_CARD = 10  # cells inside
 _MAX_ROLE = 16
@@ -42,25 +42,25 @@ class _Column:
         return self.head[0].width
 
 
-def draw_columns(shape: RingShape, lines: Sequence[Bus], additions: Additions, *, has_cards: bool) -> Picture:
+def draw_columns(shape: RingShape, lines: Sequence[Bus], overlay: Overlay, *, has_cards: bool) -> Picture:
     """Return the nodes side by side, as cards or on one line, with a gap between the partitions."""
     labels = table_labels(node.name for node in shape.nodes)
-    has_details = shape.device is not None or any(_render_detail(node, additions).width for node in shape.nodes)
+    has_details = shape.device is not None or any(_render_detail(node, overlay).width for node in shape.nodes)
     sides = []
     for partition in shape.partitions:
         if has_cards:
             columns = [
-                _node_card(node, labels[node.name], additions, has_details=has_details) for node in partition.nodes
+                _node_card(node, labels[node.name], overlay, has_details=has_details) for node in partition.nodes
             ]
         else:
-            columns = [_node_line(node, labels[node.name], partition, additions) for node in partition.nodes]
-        sides.append(_Side(partition, columns, describe_partition(partition, shape) if shape.is_split else ""))
+            columns = [_node_line(node, labels[node.name], partition, overlay) for node in partition.nodes]
+        sides.append(_Group(partition, columns, describe_partition(partition, shape) if shape.is_split else ""))
     device = None if shape.device is None else _device_column(shape, shape.device, has_cards=has_cards)
-    gap_style = partition_style(shape.partitions[-1], additions)
+    gap_style = partition_style(shape.partitions[-1], overlay)
     gap = StyledLine(("┊ ", gap_style))
     drawn = []
     if shape.is_split:
-        captions = [StyledLine(" ", (side.caption, partition_style(side.partition, additions))) for side in sides]
+        captions = [StyledLine(" ", (side.caption, partition_style(side.partition, overlay))) for side in sides]
         drawn.append(_joined([caption.pad(side.width) for caption, side in zip(captions, sides, strict=True)], gap))
     top = len(drawn)
     for row in range(len(sides[0].columns[0].head)):
@@ -69,21 +69,21 @@ def draw_columns(shape: RingShape, lines: Sequence[Bus], additions: Additions, *
     spots = _node_spots(sides, range(top, len(drawn)))
     for bus in lines:
         continues = bus is not lines[-1]
-        cells = _bus_cells(shape, sides, bus, additions, continues=continues)
+        cells = _bus_cells(shape, sides, bus, overlay, continues=continues)
         if device is not None:
             cells += [*[BLANK] * device.stem, ("│", _device_style(shape))]
         spots.append(bus.spot(len(drawn), LABEL + len(cells)))
-        drawn.append(StyledLine(bus.render_label(additions.selected), line_of(cells)))
+        drawn.append(StyledLine(bus.render_label(overlay.selected), line_of(cells)))
     if device is not None:
         drawn.append(StyledLine(faint("device").pad(LABEL), line_of(_device_cells(shape, sides, device))))
     return Picture(drawn, spots)
 
 
 @dataclass(frozen=True, slots=True)
-class _Side:
+class _Group:
     """The columns of one partition."""
 
-    partition: Partition
+    partition: RingSide
     columns: Sequence[_Column]
     caption: str
 
@@ -107,7 +107,7 @@ def _joined(sides: Sequence[StyledLine], gap: StyledLine) -> StyledLine:
     return StyledLine(" " * LABEL, *parts[1:])
 
 
-def _node_spots(sides: Sequence[_Side], rows: range) -> list[Spot]:
+def _node_spots(sides: Sequence[_Group], rows: range) -> list[Spot]:
     spots = []
     side_left = LABEL
     for side in sides:
@@ -126,14 +126,14 @@ def _render_access(node: OverviewNode) -> StyledLine:
     return StyledLine((describe_access(node), "needs" if node.has_ssh_fault else "context"))
 
 
-def _node_line(node: OverviewNode, label: str, partition: Partition, additions: Additions) -> _Column:
-    look = node_look(node, additions)
-    is_selected = additions.selected == node.name
+def _node_line(node: OverviewNode, label: str, partition: RingSide, overlay: Overlay) -> _Column:
+    look = node_look(node, overlay)
+    is_selected = overlay.selected == node.name
     remarks = []
     if look.style != "verified" and not is_in_caption(node, partition):
         remarks.append(StyledLine(" ", (look.word, look.style)))
     if node.is_dc:
-        remarks.append(faint(f" {additions.leader}"))
+        remarks.append(faint(f" {overlay.leader}"))
     if node.is_unreachable:
         remarks.append(StyledLine(faint(", ") if remarks else " ", _render_access(node)))
     cursor: Piece = ("▌", "accent") if is_selected else BLANK
@@ -141,19 +141,19 @@ def _node_line(node: OverviewNode, label: str, partition: Partition, additions: 
     return _Column(node.name, [StyledLine(cursor, look.glyph, " ", name, *remarks, " ")], 1)
 
 
-def _render_detail(node: OverviewNode, additions: Additions) -> StyledLine:
+def _render_detail(node: OverviewNode, overlay: Overlay) -> StyledLine:
     if node.is_unreachable:
         return _render_access(node)
-    return additions.roles.get(node.name, EMPTY_LINE).truncate(_MAX_ROLE)
+    return overlay.roles.get(node.name, EMPTY_LINE).truncate(_MAX_ROLE)
 
 
-def _node_card(node: OverviewNode, label: str, additions: Additions, *, has_details: bool) -> _Column:
-    look = node_look(node, additions)
+def _node_card(node: OverviewNode, label: str, overlay: Overlay, *, has_details: bool) -> _Column:
+    look = node_look(node, overlay)
     word: Piece = (look.word, "" if look.style == "verified" else look.style)
-    state = StyledLine(look.glyph, " ", word, faint(f" {additions.leader}" if node.is_dc else ""))
-    body = [state, _render_detail(node, additions)] if has_details else [state]
+    state = StyledLine(look.glyph, " ", word, faint(f" {overlay.leader}" if node.is_dc else ""))
+    body = [state, _render_detail(node, overlay)] if has_details else [state]
     title = StyledLine(("─", look.style), " ", (label, "strong"), " ")
-    if additions.selected == node.name:
+    if overlay.selected == node.name:
         title = StyledLine(("▌", "accent"), (f" {label} ", "selected"))
     return _card(node.name, title, body, look.style)
 
@@ -171,13 +171,13 @@ def _card(name: str, title: StyledLine, body: Sequence[StyledLine], style: Style
 
 
 def _bus_cells(
-    shape: RingShape, sides: Sequence[_Side], bus: Bus, additions: Additions, *, continues: bool
+    shape: RingShape, sides: Sequence[_Group], bus: Bus, overlay: Overlay, *, continues: bool
 ) -> list[Piece]:
     cells: list[Piece] = []
     for side in sides:
-        line = wire(bus.link, side.partition, shape, additions)
+        line = wire(bus.link, side.partition, shape, overlay)
         if side is not sides[0]:
-            style = partition_style(side.partition, additions)
+            style = partition_style(side.partition, overlay)
             cells += [GLYPHS["failed"] if style == "broken" else ("┊", style), line]
         stems = side.stems
         for cell in range(side.width):
@@ -207,7 +207,7 @@ def _device_column(shape: RingShape, device: DeviceShape, *, has_cards: bool) ->
     return _card("", title, [StyledLine(glyph, " ", word), faint(device.host).truncate(_MAX_ROLE)], style)
 
 
-def _device_cells(shape: RingShape, sides: Sequence[_Side], device: _Column) -> list[Piece]:
+def _device_cells(shape: RingShape, sides: Sequence[_Group], device: _Column) -> list[Piece]:
     """Return the line from the device to the nodes that get its vote."""
     assert shape.device is not None
     style = _device_style(shape)

@@ -7,15 +7,15 @@ from corotui.cluster.short_names import name_ranges, table_labels
 from corotui.console.render.layout import EMPTY_LINE, Piece, StyledLine, StyleName, faint, mark
 from corotui.console.render.picture.parts import (
     LABEL,
-    Additions,
     NodeLook,
+    Overlay,
     Picture,
     Spot,
     describe_access,
     is_in_caption,
     node_look,
 )
-from corotui.monitor.ring_shape import LinkShape, RingShape, Standing, Votes
+from corotui.monitor.ring_shape import LinkShape, RingShape, SideStanding, VoteCount
 
 _MAX_SPACED = 7  # votes whose cells have a space between them
 _MAX_METER = 16  # cells
@@ -27,7 +27,7 @@ def render_votes(shape: RingShape, width: int) -> list[StyledLine]:
     label = faint("votes").pad(LABEL)
     votes = shape.votes
     if votes is None:
-        has_answer = shape.partitions[0].standing is not Standing.OUTSIDE
+        has_answer = shape.partitions[0].standing is not SideStanding.OUTSIDE
         text = "Not counted." if has_answer else "None, because corosync is stopped."
         return [StyledLine(label, faint(text if has_answer or shape.is_quorum_known else "Unknown."))]
     count = StyledLine(label, _meter(votes, shape), f"  {votes.present} of {votes.expected}, {votes.needed} needed.")
@@ -37,17 +37,17 @@ def render_votes(shape: RingShape, width: int) -> list[StyledLine]:
     return [count, StyledLine(" " * LABEL, margin)]
 
 
-def _meter(votes: Votes, shape: RingShape) -> StyledLine:
+def _meter(votes: VoteCount, shape: RingShape) -> StyledLine:
     cells = min(votes.expected, _MAX_METER)
     filled = votes.present * cells // max(1, votes.expected)  # rounded down, so that a missing vote always shows
-    style: StyleName = "verified" if shape.partitions[0].standing is Standing.QUORATE else "needs"
+    style: StyleName = "verified" if shape.partitions[0].standing is SideStanding.QUORATE else "needs"
     space = " " if cells <= _MAX_SPACED else ""
     meter = StyledLine((space.join("■" * filled), style), space if 0 < filled < cells else "")
     return StyledLine(meter, (space.join("□" * (cells - filled)), "broken"))
 
 
-def _render_margin(votes: Votes, shape: RingShape) -> StyledLine:
-    quorate = [partition for partition in shape.partitions if partition.standing is Standing.QUORATE]
+def _render_margin(votes: VoteCount, shape: RingShape) -> StyledLine:
+    quorate = [partition for partition in shape.partitions if partition.standing is SideStanding.QUORATE]
     if len(quorate) > 1:
         return StyledLine((f"{len(quorate)} sides have quorum.", "broken"))
     if not quorate and not shape.is_quorum_known:
@@ -61,20 +61,20 @@ def _render_margin(votes: Votes, shape: RingShape) -> StyledLine:
     return StyledLine(f"{format_count(votes.may_fail, 'node')} may fail.")
 
 
-def render_remote_nodes(shape: RingShape, additions: Additions, width: int, row: int) -> Picture:
+def render_remote_nodes(shape: RingShape, overlay: Overlay, width: int, row: int) -> Picture:
     """Return a line for Pacemaker's remote and guest nodes, which are not in the ring. `row` is its place."""
     if not shape.remote_nodes:
         return Picture()
     parts = {}
     for node in shape.remote_nodes:
-        look = node_look(node, additions)
-        name: Piece = (node.name, "selected" if node.name == additions.selected else "strong")
+        look = node_look(node, overlay)
+        name: Piece = (node.name, "selected" if node.name == overlay.selected else "strong")
         parts[node.name] = StyledLine(
             look.glyph, " ", name, "" if node.is_in_order else (f" {look.word}", look.style), "  "
         )
     nodes = list(shape.remote_nodes)
     if LABEL + sum(part.width for part in parts.values()) > width:
-        nodes.sort(key=lambda node: (node.name != additions.selected, node.is_in_order))
+        nodes.sort(key=lambda node: (node.name != overlay.selected, node.is_in_order))
     line = faint("remote").pad(LABEL)
     spots = []
     for node in nodes:
@@ -83,10 +83,10 @@ def render_remote_nodes(shape: RingShape, additions: Additions, width: int, row:
     return Picture([line], spots)
 
 
-def render_notes(shape: RingShape, additions: Additions, *, names_nodes: bool) -> list[StyledLine]:
+def render_notes(shape: RingShape, overlay: Overlay, *, names_nodes: bool) -> list[StyledLine]:
     """Return a line for each kind of trouble that the picture marks without words."""
     labels = table_labels(node.name for node in shape.nodes)
-    notes = [] if names_nodes else list(_node_notes(shape, additions, labels))
+    notes = [] if names_nodes else list(_node_notes(shape, overlay, labels))
     broken: dict[tuple[str, str], list[str]] = {}
     for link in shape.links:
         for note in _link_notes(link, labels):
@@ -98,11 +98,11 @@ def render_notes(shape: RingShape, additions: Additions, *, names_nodes: bool) -
     return [StyledLine(" " * LABEL, note) for note in notes if note.width]
 
 
-def _node_notes(shape: RingShape, additions: Additions, labels: dict[str, str]) -> Iterator[StyledLine]:
+def _node_notes(shape: RingShape, overlay: Overlay, labels: dict[str, str]) -> Iterator[StyledLine]:
     groups: dict[NodeLook, list[str]] = {}
     for partition in shape.partitions:
         for node in partition.nodes:
-            look = node_look(node, additions)
+            look = node_look(node, overlay)
             if look.style == "verified" and node.has_ssh_fault:
                 look = NodeLook(look.glyph, describe_access(node), "needs")
             if look.style != "verified" and not is_in_caption(node, partition):

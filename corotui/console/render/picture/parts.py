@@ -9,7 +9,7 @@ from corotui.cluster.phrasing import format_count
 from corotui.console.render.layout import GLYPHS, Piece, StyledLine, StyleName
 from corotui.console.render.ring import LinkItem
 from corotui.monitor.overview.nodes import NodeCondition, OverviewNode
-from corotui.monitor.ring_shape import LinkShape, Partition, RingShape, Standing
+from corotui.monitor.ring_shape import LinkShape, RingShape, RingSide, SideStanding
 
 LABEL = len("link 0 ")
 """The cells of the first column."""
@@ -43,7 +43,7 @@ class Picture:
 
 
 @dataclass(frozen=True, slots=True)
-class Additions:
+class Overlay:
     """What a screen adds to the shape."""
 
     selected: object = None
@@ -56,7 +56,7 @@ class Additions:
     last_line: StyledLine | None = None
 
 
-NO_ADDITIONS = Additions()
+NO_OVERLAY = Overlay()
 
 
 class NodeLook(NamedTuple):
@@ -65,8 +65,8 @@ class NodeLook(NamedTuple):
     style: StyleName
 
 
-def node_look(node: OverviewNode, additions: Additions) -> NodeLook:
-    if planned := additions.planned.get(node.name):
+def node_look(node: OverviewNode, overlay: Overlay) -> NodeLook:
+    if planned := overlay.planned.get(node.name):
         return NodeLook(GLYPHS["busy"], planned, "accent")
     condition = node.condition
     severity = condition.severity
@@ -78,9 +78,9 @@ def node_look(node: OverviewNode, additions: Additions) -> NodeLook:
     return NodeLook(glyph, condition.value, _STYLES[severity])
 
 
-def is_in_caption(node: OverviewNode, partition: Partition) -> bool:
+def is_in_caption(node: OverviewNode, partition: RingSide) -> bool:
     """True if the node's condition says no more than the caption of its partition."""
-    return partition.standing is Standing.INQUORATE and node.condition in (
+    return partition.standing is SideStanding.INQUORATE and node.condition in (
         NodeCondition.NO_QUORUM,
         NodeCondition.CUT_OFF,
     )
@@ -95,19 +95,19 @@ def describe_access(node: OverviewNode) -> str:
     return "no sudo" if node.is_sudo_refused else "no SSH"
 
 
-def partition_style(partition: Partition, additions: Additions) -> StyleName:
-    if partition.standing is Standing.QUORATE:
+def partition_style(partition: RingSide, overlay: Overlay) -> StyleName:
+    if partition.standing is SideStanding.QUORATE:
         return "verified"
-    looks = [node_look(node, additions) for node in partition.nodes]
-    is_broken = partition.standing is Standing.INQUORATE or any(look.style == "broken" for look in looks)
+    looks = [node_look(node, overlay) for node in partition.nodes]
+    is_broken = partition.standing is SideStanding.INQUORATE or any(look.style == "broken" for look in looks)
     return "broken" if is_broken else "context"
 
 
-def describe_partition(partition: Partition, shape: RingShape) -> str:
+def describe_partition(partition: RingSide, shape: RingShape) -> str:
     """Return a caption such as "has quorum, 2 votes"."""
-    if partition.standing is Standing.OUTSIDE:
+    if partition.standing is SideStanding.OUTSIDE:
         return "not in the ring" if shape.is_quorum_known else "state unknown"
-    standing = "has quorum" if partition.standing is Standing.QUORATE else "no quorum"
+    standing = "has quorum" if partition.standing is SideStanding.QUORATE else "no quorum"
     return standing if partition.votes is None else f"{standing}, {format_count(partition.votes, 'vote')}"
 
 
@@ -145,15 +145,15 @@ def buses(links: Sequence[LinkShape], *, is_folded: bool) -> list[Bus]:
     return lines
 
 
-def is_connected(partition: Partition, shape: RingShape) -> bool:
+def is_connected(partition: RingSide, shape: RingShape) -> bool:
     """False if the links of these nodes lead to no other node, although there are others."""
-    return partition.standing is not Standing.OUTSIDE and (len(partition.nodes) > 1 or len(shape.nodes) == 1)
+    return partition.standing is not SideStanding.OUTSIDE and (len(partition.nodes) > 1 or len(shape.nodes) == 1)
 
 
-def wire(link: LinkShape, partition: Partition, shape: RingShape, additions: Additions) -> Piece:
+def wire(link: LinkShape, partition: RingSide, shape: RingShape, overlay: Overlay) -> Piece:
     """Return one cell of a link's line between the nodes of a partition."""
     if not is_connected(partition, shape):
-        return "╌", "broken" if partition_style(partition, additions) == "broken" else "context"
+        return "╌", "broken" if partition_style(partition, overlay) == "broken" else "context"
     return ("╌", "broken") if link.is_down else ("━", "verified")
 
 
