@@ -73,7 +73,7 @@ class DeviceShape:
 
 
 @dataclass(frozen=True, slots=True)
-class VoteCount:
+class VoteMeter:
     """The votes of the first partition."""
 
     present: int
@@ -90,7 +90,7 @@ class RingShape:
     partitions: tuple[RingSide, ...]
     """The side with quorum comes first, then the larger ones, and the nodes outside last."""
     links: tuple[LinkShape, ...]
-    votes: VoteCount | None = None
+    votes: VoteMeter | None = None
     """None if no node counts votes, as in corosync 1.4 without a quorum provider."""
     device: DeviceShape | None = None
     is_quorum_known: bool = True
@@ -165,12 +165,12 @@ def _partition(
     )
 
 
-def _votes(ring: Ring, partition: RingSide, views: Sequence[NodeView]) -> VoteCount | None:
+def _votes(ring: Ring, partition: RingSide, views: Sequence[NodeView]) -> VoteMeter | None:
     rules = _rules(ring, views)
     if partition.votes is None or rules.needed is None or rules.expected is None:
         return None
     may_fail = tolerated_failures(rules, partition.names) if partition.standing is SideStanding.QUORATE else None
-    return VoteCount(partition.votes, max(rules.expected, partition.votes), rules.needed, may_fail)
+    return VoteMeter(partition.votes, max(rules.expected, partition.votes), rules.needed, may_fail)
 
 
 def _rules(ring: Ring, views: Sequence[NodeView]) -> QuorumRules:

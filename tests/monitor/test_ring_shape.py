@@ -7,7 +7,7 @@ import pytest
 from corotui.diagnosis.review.model import Component, SingleFailure
 from corotui.diagnosis.review.shape import shape_after
 from corotui.monitor.quorum import QuorumRules, tolerated_failures
-from corotui.monitor.ring_shape import BrokenPath, LinkShape, SideStanding, VoteCount, ring_shape
+from corotui.monitor.ring_shape import BrokenPath, LinkShape, SideStanding, VoteMeter, ring_shape
 from tests.support.ring_shapes import cut_off, make_ring, names
 
 
@@ -22,7 +22,7 @@ def test_side_with_quorum_comes_first_and_nodes_without_an_answer_last() -> None
         (SideStanding.INQUORATE, names(2, 3)),
         (SideStanding.OUTSIDE, ("node1",)),
     ]
-    assert shape.votes == VoteCount(present=4, expected=7, needed=4, may_fail=0)
+    assert shape.votes == VoteMeter(present=4, expected=7, needed=4, may_fail=0)
     assert all(link.is_whole for link in shape.links), "the gap between the sides is no fault of a link"
 
 
@@ -90,4 +90,4 @@ def test_supposed_failure_of_the_device_takes_its_vote_away() -> None:
     present = ring_shape(make_ring(names(1, 2), device_side=0))
     after = shape_after(present, SingleFailure(Component.DEVICE, "10.77.0.9", survivors=names(1, 2), votes=2))
     assert [(side.names, side.has_device_vote) for side in after.partitions] == [(names(1, 2), False)]
-    assert after.votes == VoteCount(present=2, expected=3, needed=2)
+    assert after.votes == VoteMeter(present=2, expected=3, needed=2)

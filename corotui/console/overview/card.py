@@ -19,7 +19,7 @@ from corotui.monitor.overview.model import Overview
 from corotui.workflow.first_service import ServiceStage, service_stage
 from corotui.workflow.state import RebootStatus, WorkflowState
 lazy from corotui.console.render.first_service import render_first_service
-lazy from corotui.console.render.labelled import Statement, render_entries
+lazy from corotui.console.render.labelled import LabelledText, render_entries
 lazy from corotui.console.render.problem import (
     diagnosis_entries,
     earlier_diagnosis_entries,
@@ -51,7 +51,7 @@ class Card(Panel):
         """True if it shows something that is wrong now."""
         self.has_past = False
         self._first: list[Row] = []
-        self._entries: list[Statement] = []
+        self._entries: list[LabelledText] = []
         self._last: list[Row] = []
         self._is_planned = False
 
@@ -98,7 +98,7 @@ class Card(Panel):
             return "Recently", ""
         return "Needs attention", "needs"
 
-    def _causes(self, ring: Ring, now: float) -> list[Statement]:
+    def _causes(self, ring: Ring, now: float) -> list[LabelledText]:
         """Return what the doctor has found."""
         state = self._session.state
         diagnosis = state.diagnosis

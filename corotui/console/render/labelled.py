@@ -10,7 +10,7 @@ _MAX_OPTIONAL = 2
 _LABEL = len("Old data ")
 
 
-class Statement(NamedTuple):
+class LabelledText(NamedTuple):
     """A sentence with its label."""
 
     label: str
@@ -28,7 +28,7 @@ def as_sentence(phrase: str) -> str:
     return f"{phrase[:1].upper()}{phrase[1:]}."
 
 
-def render_entries(entries: Sequence[Statement], context: RenderContext, height: int = UNLIMITED) -> list[Row]:
+def render_entries(entries: Sequence[LabelledText], context: RenderContext, height: int = UNLIMITED) -> list[Row]:
     """Return at most `height` rows. Optional entries give way first, and then the longest texts are cut."""
     texts = []
     for index, entry in enumerate(entries):

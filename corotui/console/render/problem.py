@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from corotui.cluster.finding import MEMBER_MISSING, Finding, Severity, worst_severity
 from corotui.cluster.gaps import QueryGap, describe_gaps
 from corotui.cluster.phrasing import format_clock
-from corotui.console.render.labelled import Statement, as_sentence
+from corotui.console.render.labelled import LabelledText, as_sentence
 from corotui.console.render.layout import STALE_AFTER, RenderContext, StyleName
 from corotui.monitor.health import HealthKind, has_recurring_fault
 from corotui.monitor.links import LINK_DOWN, without_links_of_absent_nodes
@@ -25,14 +25,19 @@ _CAUSE_ROWS = 4
 
 
 def present_entries(
-    ring: Ring, overview: Overview, context: RenderContext, causes: Sequence[Statement] = (), *, is_busy: bool = False
-) -> list[Statement]:
+    ring: Ring,
+    overview: Overview,
+    context: RenderContext,
+    causes: Sequence[LabelledText] = (),
+    *,
+    is_busy: bool = False,
+) -> list[LabelledText]:
     """Return what is wrong now. Diagnosed `causes` take the place of the monitor's findings."""
     entries = list(_age_entries(ring, context.now))
     is_stale = bool(entries)
     failover = describe_failover(ring, context.now)
     if failover and not (causes and _is_blocked(ring)):  # a diagnosis says itself what Pacemaker is waiting for
-        entries.append(Statement("Now", failover, "strong"))
+        entries.append(LabelledText("Now", failover, "strong"))
     # While the services are changing, only an outage is certain.
     is_settled = not is_stale and (overview.verdict.has_outage or not (failover or is_busy))
     findings = _finding_entries(ring, context.now)
@@ -41,39 +46,43 @@ def present_entries(
     if causes:
         entries += causes
     elif is_settled and has_trouble and effect and _has_clients(ring):
-        entries = [Statement("Clients", effect, "broken" if overview.verdict.has_outage else ""), *entries, *findings]
+        entries = [
+            LabelledText("Clients", effect, "broken" if overview.verdict.has_outage else ""),
+            *entries,
+            *findings,
+        ]
     else:
         entries += findings
     is_explained = any(finding.code == PACEMAKER_UNKNOWN and finding.severity in _STYLES for finding in ring.findings)
     if are_services_unread(ring) and ring.any_reachable and not is_explained:
-        entries.append(Statement("Unknown", _why_unread(ring), "needs"))
+        entries.append(LabelledText("Unknown", _why_unread(ring), "needs"))
     if not (causes or is_busy):
         entries += _advice(overview, context)
     return entries
 
 
-def past_entries(ring: Ring, overview: Overview) -> list[Statement]:
+def past_entries(ring: Ring, overview: Overview) -> list[LabelledText]:
     """Return the recent disturbances of a cluster without present trouble, which they would seem to explain."""
     stability = ring.stability
     if stability is None or any(trouble.kind is not HealthKind.UNSTABLE for trouble in overview.troubles):
         return []
     if stability.is_unstable:
-        return [Statement("Recurs" if has_recurring_fault(ring) else "Earlier", describe_counts(stability), "needs")]
+        return [LabelledText("Recurs" if has_recurring_fault(ring) else "Earlier", describe_counts(stability), "needs")]
     departure = describe_last_departure(stability)
-    return [Statement("Earlier", departure)] if departure else []
+    return [LabelledText("Earlier", departure)] if departure else []
 
 
-def gap_entries(gaps: Sequence[QueryGap]) -> list[Statement]:
+def gap_entries(gaps: Sequence[QueryGap]) -> list[LabelledText]:
     """Return what could not be read."""
-    return [Statement("", sentence, "context", most=2) for sentence in describe_gaps(gaps)]
+    return [LabelledText("", sentence, "context", most=2) for sentence in describe_gaps(gaps)]
 
 
-def _age_entries(ring: Ring, now: float) -> Iterator[Statement]:
+def _age_entries(ring: Ring, now: float) -> Iterator[LabelledText]:
     responded_at = max((node.taken_at for node in ring.nodes), default=0.0)
     if responded_at and now - responded_at >= STALE_AFTER:
-        yield Statement("Old data", f"No node has responded since {format_clock(responded_at)}.", "needs")
+        yield LabelledText("Old data", f"No node has responded since {format_clock(responded_at)}.", "needs")
     if (taken_at := stale_services_time(ring, now)) is not None:
-        yield Statement("Old data", f"The services are shown as they were at {format_clock(taken_at)}.", "needs")
+        yield LabelledText("Old data", f"The services are shown as they were at {format_clock(taken_at)}.", "needs")
 
 
 def _has_clients(ring: Ring) -> bool:
@@ -82,12 +91,12 @@ def _has_clients(ring: Ring) -> bool:
     return has_pacemaker or ring.is_proxmox or not ring.quorate
 
 
-def _advice(overview: Overview, context: RenderContext) -> Iterator[Statement]:
+def _advice(overview: Overview, context: RenderContext) -> Iterator[LabelledText]:
     kinds = [trouble.kind for trouble in overview.troubles]
     if kinds[:1] == [HealthKind.CHECK_NOT_APPROVED]:
-        yield Statement("Next", f"Select the service and press {context.key('H')} to read and approve its check.")
+        yield LabelledText("Next", f"Select the service and press {context.key('H')} to read and approve its check.")
     if HealthKind.COROSYNC_STOPPED in kinds:
-        yield Statement("Next", f"Press {context.key('t')} to start corosync, or 6 to set up the cluster.")
+        yield LabelledText("Next", f"Press {context.key('t')} to start corosync, or 6 to set up the cluster.")
 
 
 def _is_blocked(ring: Ring) -> bool:
@@ -98,7 +107,7 @@ def _is_blocked(ring: Ring) -> bool:
     return not state.may_run_resources or any(failure.resource in unclean for failure in state.open_fence_failures)
 
 
-def _finding_entries(ring: Ring, now: float) -> list[Statement]:
+def _finding_entries(ring: Ring, now: float) -> list[LabelledText]:
     """Return the findings that say more than the row about a failover and the notes of the services."""
     shown_elsewhere: tuple[str, ...] = _IN_GRID
     if describe_failover(ring, now):
@@ -111,9 +120,9 @@ def _finding_entries(ring: Ring, now: float) -> list[Statement]:
     if len(drawn) > 1:  # one for each node or path, where the picture shows them all at once
         urgent = [item for item in urgent if item not in drawn]
     if not urgent:
-        return [Statement("Cause", "Not examined yet.", "context")]
+        return [LabelledText("Cause", "Not examined yet.", "context")]
     first, *others = urgent
-    return [Statement("Seen", first.what, _STYLES[first.severity]), *_other_entries(others)]
+    return [LabelledText("Seen", first.what, _STYLES[first.severity]), *_other_entries(others)]
 
 
 def _urgency(finding: Finding) -> tuple[bool, bool]:
@@ -121,8 +130,8 @@ def _urgency(finding: Finding) -> tuple[bool, bool]:
     return finding.severity is not Severity.ERROR, not finding.code.startswith("resource-")
 
 
-def _other_entries(findings: Sequence[Finding]) -> list[Statement]:
-    return [Statement("Also", item.headline, _STYLES[item.severity], most=1, is_optional=True) for item in findings]
+def _other_entries(findings: Sequence[Finding]) -> list[LabelledText]:
+    return [LabelledText("Also", item.headline, _STYLES[item.severity], most=1, is_optional=True) for item in findings]
 
 
 def _why_unread(ring: Ring) -> str:
@@ -138,7 +147,7 @@ def _why_unread(ring: Ring) -> str:
 # Diagnoses
 
 
-def diagnosis_entries(diagnosis: Diagnosis, *, is_busy: bool, new_line: LoggedLine | None = None) -> list[Statement]:
+def diagnosis_entries(diagnosis: Diagnosis, *, is_busy: bool, new_line: LoggedLine | None = None) -> list[LabelledText]:
     """Return the effect on clients, the first cause, the next step and the other problems.
 
     `new_line` is the most telling new log line, if the cause is not known.
@@ -151,26 +160,26 @@ def diagnosis_entries(diagnosis: Diagnosis, *, is_busy: bool, new_line: LoggedLi
     impact = "" if diagnosis.has_loop else guidance.impact  # it changes with each attempt
     is_repeated = first.what.startswith(impact.removesuffix("."))
     if not is_repeated and (diagnosis.ring is None or _has_clients(diagnosis.ring)):
-        entries.append(Statement("Clients", impact))
-    entries.append(Statement("Cause", first.headline, "strong", _CAUSE_ROWS))
+        entries.append(LabelledText("Clients", impact))
+    entries.append(LabelledText("Cause", first.headline, "strong", _CAUSE_ROWS))
     effect = guidance.finding
     if effect is not None and effect.key != first.key and effect.what not in impact:
-        entries.append(Statement("Effect", effect.headline))  # the next step is about it
+        entries.append(LabelledText("Effect", effect.headline))  # the next step is about it
     if new_line is not None:
         # The line can be minutes older than the problem, so it needs its time.
         quote = f"{format_clock(new_line.at)} {without_decoration(new_line.text)}"
-        entries.append(Statement("New log", quote, most=1))
+        entries.append(LabelledText("New log", quote, most=1))
     if guidance.title and not is_busy:  # the step may be running
-        entries.append(Statement("Next", as_sentence(guidance.title)))
+        entries.append(LabelledText("Next", as_sentence(guidance.title)))
     return entries + _other_entries(others)
 
 
-def earlier_diagnosis_entries(diagnosis: Diagnosis, ring: Ring, now: float) -> list[Statement]:
+def earlier_diagnosis_entries(diagnosis: Diagnosis, ring: Ring, now: float) -> list[LabelledText]:
     """Return the causes of a diagnosis whose symptoms have changed, with their time, beside the present findings."""
     causes = diagnosis.lasting_causes(ring)
     if not causes:
         return []
-    entries = [Statement("Cause", f"At {format_clock(diagnosis.at)}: {item.headline}", "strong") for item in causes]
+    entries = [LabelledText("Cause", f"At {format_clock(diagnosis.at)}: {item.headline}", "strong") for item in causes]
     findings = _finding_entries(ring, now)
     if worst_severity(ring.findings).rank < worst_severity(causes).rank:
         return [*findings, *entries]

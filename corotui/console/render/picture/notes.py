@@ -15,7 +15,7 @@ from corotui.console.render.picture.parts import (
     is_in_caption,
     node_look,
 )
-from corotui.monitor.ring_shape import LinkShape, RingShape, SideStanding, VoteCount
+from corotui.monitor.ring_shape import LinkShape, RingShape, SideStanding, VoteMeter
 
 _MAX_SPACED = 7  # votes whose cells have a space between them
 _MAX_METER = 16  # cells
@@ -37,7 +37,7 @@ def render_votes(shape: RingShape, width: int) -> list[StyledLine]:
     return [count, StyledLine(" " * LABEL, margin)]
 
 
-def _meter(votes: VoteCount, shape: RingShape) -> StyledLine:
+def _meter(votes: VoteMeter, shape: RingShape) -> StyledLine:
     cells = min(votes.expected, _MAX_METER)
     filled = votes.present * cells // max(1, votes.expected)  # rounded down, so that a missing vote always shows
     style: StyleName = "verified" if shape.partitions[0].standing is SideStanding.QUORATE else "needs"
@@ -46,7 +46,7 @@ def _meter(votes: VoteCount, shape: RingShape) -> StyledLine:
     return StyledLine(meter, (space.join("□" * (cells - filled)), "broken"))
 
 
-def _render_margin(votes: VoteCount, shape: RingShape) -> StyledLine:
+def _render_margin(votes: VoteMeter, shape: RingShape) -> StyledLine:
     quorate = [partition for partition in shape.partitions if partition.standing is SideStanding.QUORATE]
     if len(quorate) > 1:
         return StyledLine((f"{len(quorate)} sides have quorum.", "broken"))
