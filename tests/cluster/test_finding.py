@@ -75,6 +75,7 @@ def test_finding_json_contains_all_fields() -> None:
         "role",
         "cause",
         "effects",
+        "alike",
     }
     assert set(document) == set(Finding.__dataclass_fields__) - of_assessment | {"certain", "confirm"}
     effect = replace(finding, role=Role.EFFECT, cause=FindingKey("daemon-stopped", "c", "")).to_json()

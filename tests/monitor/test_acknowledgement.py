@@ -5,9 +5,10 @@ from dataclasses import replace
 import pytest
 
 from corotui.monitor.acknowledgement import NOTHING_ACKNOWLEDGED, acknowledge, has_unacknowledged, without_acknowledged
-from corotui.monitor.health import HealthKind, cluster_health
+from corotui.monitor.health import HealthKind
 from corotui.monitor.stability.model import Disturbance, DisturbanceKind, KnownCause
 from corotui.monitor.stability.text import describe_counts, describe_last_departure, describe_margin, recent_events
+from corotui.monitor.verdict.decide import cluster_verdict
 from tests.support.failed_resources import failed
 from tests.support.ring_logs import NOW, RING
 from tests.support.stability import failed_link, paused, with_past
@@ -21,7 +22,7 @@ def acknowledged(ring, later=None):
 
 
 def kinds(ring):
-    return {problem.kind for problem in cluster_health(ring).problems}
+    return {problem.kind for problem in cluster_verdict(ring).problems}
 
 
 def departure(at, cause, seconds=8.0):

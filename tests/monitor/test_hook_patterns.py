@@ -163,7 +163,6 @@ def test_part_of_a_retired_sentence_never_stops_matching_silently(file: Path) ->
         ("* vanished*", 'kinds = ["node-lost"]'),
         ("app1 vanished", 'kinds = ["node-lost"]'),
         ("pgsql*runs*", 'kinds = ["resource-started"]'),
-        ("* passes again", 'Add ["check-restored"]'),
         ("not monitored", "cannot match"),
         ("", "cannot match"),
         ("x" * 1001, "1,000 characters"),

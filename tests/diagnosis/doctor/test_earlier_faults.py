@@ -22,9 +22,9 @@ from corotui.diagnosis.doctor.checks.packets import packets_lost
 from corotui.diagnosis.doctor.checks.quorum import repeated_restarts, scheduling_pause
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.diagnosis.doctor.collect.daemon_runs import DaemonEnd, DaemonRuns, StartedJob
-from corotui.monitor.health import cluster_health
 from corotui.monitor.pacemaker_checks.host import PacemakerHost
 from corotui.monitor.stability.model import Disturbance, DisturbanceKind, KnownCause
+from corotui.monitor.verdict.decide import cluster_verdict
 from tests.support.doctor_assertions import context_of
 from tests.support.recorded_evidence import RecordedNode, cut_off, findings, remove_from_ring
 from tests.support.stability import failed_link, with_past
@@ -267,14 +267,14 @@ async def test_present_or_latest_fault_has_the_first_finding_and_the_step(
     found = assess_findings(assess_findings([earlier, other]))
     wanted = other if is_other_first else earlier
     assert found[0].code == wanted.code
-    assert guide(context, found, cluster_health(context.ring)).finding.code == wanted.code
+    assert guide(context, found, cluster_verdict(context.ring)).finding.code == wanted.code
 
 
 async def test_record_of_an_earlier_failure_follows_a_later_incident_and_is_no_step(nodes: Nodes) -> None:
     context = await context_of(nodes)
     found = assess_findings([RECORD, event(Severity.WARNING, "incident", 1000)])
     assert [finding.code for finding in found] == ["incident", RECORD.code]
-    assert guide(context, found, cluster_health(context.ring)).finding is None
+    assert guide(context, found, cluster_verdict(context.ring)).finding is None
 
 
 @pytest.mark.parametrize(("seconds", "is_quoted"), [(2, True), (90, False)])

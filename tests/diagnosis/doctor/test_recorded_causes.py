@@ -75,7 +75,9 @@ def test_header_is_not_healthy_between_two_rounds_of_a_diagnosed_loop(node, plac
     state = console_states.ring()
     loop = Finding(Severity.ERROR, "restarts", "", node, place, role=Role.PROBLEM, disturbs=("web",), basis=SEEN)
     assert "healthy" in render_header(state, RenderContext(80, NOW)).plain
-    header = render_header(replace(state, diagnosis=Diagnosis(NOW, frozenset(), (loop,))), RenderContext(80, NOW)).plain
+    header = render_header(
+        replace(state, diagnosis=Diagnosis(NOW, frozenset(), (loop,), is_complete=True)), RenderContext(80, NOW)
+    ).plain
     assert ("healthy" in header, (node or place) in header) == (False, True)
 
 
