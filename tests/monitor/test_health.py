@@ -186,8 +186,8 @@ def assert_shown(ring: Ring, kind: HealthKind) -> None:
     health = ring_document(ring)["health"]
     assert kind in [reason["kind"] for reason in health["reasons"]]
     metrics = {metric.name: metric.samples for metric in ring_metrics("db", ring, now=NOW)}
-    assert kind in [sample.labels["kind"] for sample in metrics["ha_cluster_verdict_reasons"]]
-    assert [item.labels["state"] for item in metrics["ha_cluster_verdict_state"] if item.value] == [health["state"]]
+    assert kind in [sample.labels["kind"] for sample in metrics["ha_cluster_health_reasons"]]
+    assert [item.labels["state"] for item in metrics["ha_cluster_health_state"] if item.value] == [health["state"]]
     headlines = [trouble.sentence for trouble in make_overview(ring).troubles]
     assert all(headlines)
     assert all(part in cluster_verdict(ring).summary for part in headlines[0].split(": "))

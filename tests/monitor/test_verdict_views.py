@@ -55,7 +55,7 @@ def assert_status_views_agree(replay):
             assert verdict.summary in line
         assert verdict.summary[:200] in check.stdout
     metrics = {metric.name: metric.samples for metric in ring_metrics("db", ring, now=0.0)}
-    assert [item.labels["state"] for item in metrics["ha_cluster_verdict_state"] if item.value] == [health["state"]]
+    assert [item.labels["state"] for item in metrics["ha_cluster_health_state"] if item.value] == [health["state"]]
     assert metrics["ha_cluster_corosync_healthy"][0].value == as_json.document["healthy"]
     if present := present_of(ring, 0.0):
         assert present.state == health["state"]

@@ -140,7 +140,7 @@ async def test_watch_reports_quorum_lost_and_regained(ring: PracticeCluster) -> 
 
 
 @pytest.mark.core
-def test_status_json_and_exit_code_follow_cluster_verdict(ring: PracticeCluster) -> None:
+def test_status_json_and_exit_code_follow_cluster_health(ring: PracticeCluster) -> None:
     healthy = corotui("status", ring.directory, "--json")
     document = json.loads(healthy.stdout)
     assert healthy.returncode == 0

@@ -129,7 +129,7 @@ def test_rollout_step_summary_shows_pending_plan() -> None:
 
 
 @pytest.mark.parametrize(("healthy", "expected"), [(True, StepState.DONE), (False, StepState.NEEDS_ATTENTION)])
-def test_ring_step_state_depends_on_cluster_verdict(healthy: bool, expected: StepState) -> None:
+def test_ring_step_state_depends_on_cluster_health(healthy: bool, expected: StepState) -> None:
     assert step_states(at(Step.RING, ring=Ring(healthy, healthy, 3, (), ())))[Step.RING] is expected
 
 
