@@ -59,6 +59,13 @@ async def test_keys_work_after_the_panel_with_the_cursor_has_gone() -> None:
         assert ui.pane.selected in ("node2", *ui.workflow.state.ring_events)
 
 
+async def test_no_panel_keeps_its_contents_once_the_state_is_unread() -> None:
+    async with console(overviews.failed_group()) as ui:
+        await ui.become(replace(overviews.failed_group(), ring=None))
+        assert "Querying the nodes" in ui.text
+        assert not any(text in ui.text for text in ("node1", "web", "Problem"))
+
+
 async def test_mouse_selects_a_node_and_a_link_and_opens_the_details() -> None:
     async with console(overviews.database()) as ui:
         await click(ui, "link 0")

@@ -71,9 +71,9 @@ class Card(Panel):
         self._last = render_first_service(state, context, is_readonly=self._session.readonly)
         # Until then, the findings only say that the set-up is not complete.
         is_new = service_stage(state, context.now) in (ServiceStage.NO_FENCING, ServiceStage.NO_ADDRESS)
-        if is_new and not causes and self._last:
-            ring = replace(ring, findings=())
-        present = present_entries(ring, overview, context, causes, is_busy=bool(state.busy))
+        present = []
+        if causes or not (is_new and self._last):
+            present = present_entries(ring, overview, context, causes, is_busy=bool(state.busy))
         past = [] if present else past_entries(ring, overview)
         self._entries = [*present, *past, *gap_entries(_current_gaps(state, ring))]
         self._first = [] if state.running_reboot else render_operation_note(state, context)

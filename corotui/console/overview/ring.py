@@ -52,6 +52,12 @@ class RingPanel(Panel):
         overlay = Overlay(roles=self._roles, planned=planned, leader=leader_word(ring), last_line=render_pmxcfs(ring))
         self.picture.set_shape(self.shape, overlay, restyle)
 
+    def clear(self) -> None:
+        self._ring = None
+        self.shape = RingShape((), ())
+        self.picture.set_shape(self.shape)
+        self.picture.fit(0, 0)
+
     def heights(self, width: int) -> tuple[int, int]:
         """Return the lines of the smallest and of the most detailed picture in a panel of this width."""
         smallest = self.picture.measure(width - BORDERS, 0)

@@ -162,8 +162,7 @@ class OverviewPane(ClusterPane):
         ring = state.ring
         overview = self.console.overview
         if ring is None or overview is None:
-            waiting = "Querying the nodes." if state.nodes else "Press 6 to add nodes."
-            self.ring.show_title(self.render_title(waiting, self.context_for(self.last_size.width)))
+            self._show_waiting("Querying the nodes." if state.nodes else "Press 6 to add nodes.")
             return
         start_due_check(self.console, self.style_context.now())
         self._arrange(ring, overview)
@@ -172,6 +171,17 @@ class OverviewPane(ClusterPane):
         if self.screen.focused in (None, self.row_list, self.events) and self.screen.focused not in self.focus_order:
             self._move_focus(self._active)
         self._show_selection()
+
+    def _show_waiting(self, text: str) -> None:
+        """Show only an empty ring. The other panels may still have an earlier state."""
+        width, height = self.last_size
+        for panel in (self.card, self._services, self._beside_ring, self._timeline, self._bottom):
+            panel.display = False
+        self._middle.styles.height = height
+        self.ring.styles.width = width
+        self.ring.set_height(height)
+        self.ring.clear()
+        self.ring.show_title(self.render_title(text, self.context_for(width)))
 
     def _arrange(self, ring: Ring, overview: Overview) -> None:
         """Give each panel its contents and its size."""
