@@ -30,6 +30,12 @@ class Direction(Enum):
     """The step brings a node into service, or lets Pacemaker manage the resources again."""
     ROLLBACK = auto()
     """The step reverts a change that has failed."""
+    RECOVERY = auto()
+    """The step lets Pacemaker recover from a failure during the change, for which it may have to fence a node."""
+
+    @property
+    def follows_failure(self) -> bool:
+        return self in (Direction.ROLLBACK, Direction.RECOVERY)
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,7 +153,7 @@ class Guard:
         if self.accepted.covers(Harm(HarmKind.UNKNOWN)):
             return True
         # The failed change itself may be the reason why a query fails.
-        return step.direction is Direction.ROLLBACK
+        return step.direction.follows_failure
 
     def _judge_unknown(self, step: GuardedStep, unread: Unread) -> StepObstacle | None:
         """Unknown is not safe, unless it is accepted or only a start can end an outage."""
@@ -181,6 +187,8 @@ class Guard:
         # An operator who accepts an unknown state hopes that the standby has the data. Now it is known to lack some.
         if harm.kind is HarmKind.DATA_LOSS:
             return False
+        if step.direction is Direction.RECOVERY:
+            return True
         # The plan has announced its rollback, which repeats the interruptions of the change, but resets no node.
         if step.direction is Direction.ROLLBACK and harm.kind is not HarmKind.RESET:
             return True

@@ -20,6 +20,7 @@ from tests.support.rollout.reboot_runs import guard_with
 STANDBY = GuardedStep(Scenario(sets_standby=("node1",)))
 START = GuardedStep(Scenario(starting=("node1",)), Direction.RETURN)
 ROLLBACK = replace(STANDBY, direction=Direction.ROLLBACK)
+RECOVERY = replace(STANDBY, direction=Direction.RECOVERY)
 INTERRUPTION = Harm(HarmKind.INTERRUPTION, "db")
 OUTAGE = Harm(HarmKind.OUTAGE, "db")
 DATA_LOSS = Harm(HarmKind.DATA_LOSS, "db")
@@ -84,6 +85,8 @@ async def passes(guard: Guard, step: GuardedStep, *effects, **more) -> bool:
         ((), ROLLBACK, LOSS, False),
         ((), ROLLBACK, StepEffect((RESET,)), False),
         ((RESET,), ROLLBACK, StepEffect((RESET,)), True),
+        ((), RECOVERY, StepEffect((RESET,)), True),
+        ((), RECOVERY, LOSS, False),
         ((), STANDBY, OTHER_STOP, False),
         ((), START, OTHER_STOP, True),
         ((UNKNOWN,), STANDBY, OTHER_STOP, True),

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from corotui.engine.guard import Direction, Guard
+from corotui.engine.guard import Guard
 from corotui.stack.pacemaker.moves import MOVE_PREFIX
 from corotui.stack.pacemaker.scenario import Scenario
 from tests.support.simulation.cluster import SimulatedCluster
@@ -31,7 +31,7 @@ class GuardLog:
         def on_admit(guard, clearance):
             admit(guard, clearance)
             self._steps.append(clearance.step.scenario)
-            self._is_rolling_back |= clearance.step.direction is Direction.ROLLBACK
+            self._is_rolling_back |= clearance.step.direction.follows_failure
 
         def on_corosync_stop(guard, ring, nodes, **options):
             obstacle = corosync_stop(guard, ring, nodes, **options)

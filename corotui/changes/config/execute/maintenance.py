@@ -254,8 +254,12 @@ async def _wait_until_safe(run: RolloutRun, accepted: Collection[Action]) -> Hol
 
 async def _ask_guard(run: RolloutRun, outlook: Outlook) -> Hold | None:
     """Return the guard's reason to keep maintenance mode. After a failure, Pacemaker must be free to recover."""
-    is_recovering = run.supervisor.is_disturbed or run.is_rolling_back
-    step = GuardedStep(Scenario(ends_maintenance=True), Direction.ROLLBACK if is_recovering else Direction.RETURN)
+    direction = Direction.RETURN
+    if run.supervisor.is_disturbed:
+        direction = Direction.RECOVERY
+    elif run.is_rolling_back:
+        direction = Direction.ROLLBACK
+    step = GuardedStep(Scenario(ends_maintenance=True), direction)
     if obstacle := await run.guard.ask(step, LiveCluster.of(run.supervisor, outlook)):
         return Hold(obstacle.reason, "Fix that, then run `corotui recover`, which shows what Pacemaker will do.")
     return None
