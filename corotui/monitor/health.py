@@ -63,6 +63,8 @@ class HealthKind(StrEnum):
     MEMBERSHIP = "membership"
     PACEMAKER_ERROR = "pacemaker-error"
     RESTART_LOOP = "restart-loop"
+    FAILURE_LOOP = "failure-loop"
+    """A resource fails again and again. Its service is not healthy between two failures either."""
     DIAGNOSED_ERROR = "diagnosed-error"
     """The doctor has found an error, and no other problem is a fault."""
     NO_RESPONSE = "no-response"
@@ -164,6 +166,7 @@ _TABLE: Mapping[HealthKind, KindRow] = {
     HealthKind.MEMBERSHIP: KindRow(_FAULTY, noun="node", failed=Failed.MEMBERSHIP),
     HealthKind.PACEMAKER_ERROR: KindRow(_CRITICAL),
     HealthKind.RESTART_LOOP: KindRow(_FAULTY, "{daemon} keeps restarting on {names}", "node"),
+    HealthKind.FAILURE_LOOP: KindRow(_FAULTY, "{names} {keeps} failing"),
     HealthKind.DIAGNOSED_ERROR: KindRow(_FAULTY),
     HealthKind.NO_RESPONSE: KindRow(_CRITICAL),
     HealthKind.QUORUM_UNKNOWN: KindRow(_CRITICAL),

@@ -7,6 +7,7 @@ import pytest
 from corotui.console.render.grid import GridItem
 from corotui.console.render.ring import LinkItem
 from corotui.console.themes import THEME_NAMES, choose_palette, palette_named, remembered_theme
+from corotui.diagnosis.doctor.guidance import NO_GUIDANCE
 from tests.support import console_states, overviews, reviews
 from tests.support.open_console import Console, console
 from tests.support.overviews import diagnosed
@@ -37,6 +38,14 @@ async def test_shell_of_a_problem_is_on_its_node_wherever_the_cursor_is() -> Non
         assert ui.pane.selected == "node1"
         assert "! Shell on node3" in ui.words
         assert "! shell on node3" in ui.lines[-1]
+
+
+async def test_preliminary_cause_is_shown_with_the_effect_on_clients() -> None:
+    state = diagnosed(overviews.failed_group())
+    preliminary = replace(state.diagnosis, is_complete=False, guidance=NO_GUIDANCE, ring=None)
+    async with console(replace(state, diagnosis=preliminary)) as ui:
+        assert "Clients" in ui.words
+        assert "Cause" in ui.words
 
 
 async def test_arrow_keys_and_tab_lead_through_the_panels() -> None:

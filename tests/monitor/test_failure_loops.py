@@ -22,11 +22,13 @@ from corotui.monitor.pacemaker_checks.host import LoggedResult, PacemakerHost
 from corotui.monitor.pacemaker_checks.loops import loop_of
 from corotui.monitor.pacemaker_checks.running import running_findings
 from corotui.monitor.pacemaker_checks.view import PacemakerView
+from corotui.monitor.verdict.decide import cluster_verdict
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.resource import PendingAction, Resource
 from corotui.stack.pacemaker.resource_config import AgentAction, ResourceConfig
 from corotui.stack.pacemaker.scheduler_output import SchedulerOutput
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerNode, PacemakerStatus
+from tests.support import overviews
 
 NOW = 1_800_000_000
 AGENT = "ocf:heartbeat:galera"
@@ -94,6 +96,13 @@ LOOP = "monitor! stop start promote! stop start promote!"
 def only_finding(view: PacemakerView) -> Finding:
     [finding] = [finding for finding in explained(view, [], is_quorate=True) if finding.place == "db"]
     return finding
+
+
+def test_cluster_is_faulty_between_two_failures_of_a_loop() -> None:
+    finding = only_finding(view_of(PROMOTED, "monitor! stop start monitor! stop start monitor! stop start promote"))
+    ring = overviews.database().ring
+    for verdict in (cluster_verdict(ring, [finding]), cluster_verdict(replace(ring, findings=(finding,)))):
+        assert (verdict.has(HealthKind.FAILURE_LOOP), verdict.exit_code) == (True, 1)
 
 
 def test_finding_and_step_are_the_same_in_each_phase_and_keep_the_first_error() -> None:

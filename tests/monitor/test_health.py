@@ -70,6 +70,9 @@ def corosync(changed: tuple[str, ...] = ("node3",), device_votes: int = 0, **fie
     return merge_views(views, ExpectedRing(NAMES, device_votes=device_votes))
 
 
+LOOP = Finding(Severity.WARNING, "resource-failed", "vip keeps failing.", place="vip", disturbs=("vip",), basis=SEEN)
+
+
 def database(db=DB, vip=VIP, power=POWER, **status: object) -> Ring:
     base = replace(console_states.ring(), ring=corosync(NAMES, has_pacemaker=True))
     return overviews.with_services(db, vip, power, base=base, **status).ring
@@ -138,6 +141,7 @@ EXAMPLES = {kind: ring for kind, ring, _ in (*BLOCKING, *RISKS)} | {
         ExpectedRing(tuple("abcd")),
     ),
     HealthKind.RESTART_LOOP: replace(corosync(), stability=Stability(NOW, restart_loops={"node3": "Pacemaker"})),
+    HealthKind.FAILURE_LOOP: replace(database(), findings=(LOOP,)),
     HealthKind.NO_QUORUM: corosync(NAMES, quorate=False),
     HealthKind.ACTIVE_TWICE: database(vip=replace(VIP, nodes=NAMES)),
     HealthKind.NO_PRIMARY: database(replace(DB, promoted=())),

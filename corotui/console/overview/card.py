@@ -56,6 +56,11 @@ class Card(Panel):
         self._is_planned = False
 
     @property
+    def is_broken(self) -> bool:
+        """True if the card's problem is a fault, and not only a risk."""
+        return self.tone == "broken"
+
+    @property
     def new_line_count(self) -> int:
         """The number of new log lines that are about the problem."""
         excerpt = self.new_lines.excerpt
@@ -73,7 +78,9 @@ class Card(Panel):
         is_new = service_stage(state, context.now) in (ServiceStage.NO_FENCING, ServiceStage.NO_ADDRESS)
         present = []
         if causes or not (is_new and self._last):
-            present = present_entries(ring, overview, context, causes, is_busy=bool(state.busy))
+            is_preliminary = state.diagnosis is not None and not state.diagnosis.is_complete
+            is_busy = bool(state.busy)
+            present = present_entries(ring, overview, context, causes, is_busy=is_busy, is_preliminary=is_preliminary)
         past = [] if present else past_entries(ring, overview)
         self._entries = [*present, *past, *gap_entries(_current_gaps(state, ring))]
         self._first = [] if state.running_reboot else render_operation_note(state, context)

@@ -287,7 +287,8 @@ class OverviewPane(ClusterPane):
                 last = [shell]
         elif step := next_step_key(self.console, self.style_context.now()):
             first = [step]
-        if self.card.has_past or self.card.has_problem:
+        # Beside something that is broken, the button would seem to acknowledge that.
+        if self.card.has_past or (self.card.has_problem and not self.card.is_broken):
             last.append(acknowledge_key(self.console))
         keymap = self.style_context.keymap
         own = keymap.screen_keys.get(key_table(self.step), {})
@@ -353,7 +354,10 @@ class OverviewPane(ClusterPane):
         scope = KeyScope.OTHER_SELECTION if isinstance(selected, GridItem) else KeyScope.CLUSTER  # the menu is full
         add = KeyBinding("a", "add a node", self.console.add_node, about, self.console.refusal(), scope=scope)
         others = (reboot, test, *actions, check, *corosync, add, refresh, self._fold_key())
-        first = (self._fix_key(), acknowledge_key(self.console))
+        acknowledge = acknowledge_key(self.console)
+        if self.card.is_broken:
+            return (self._fix_key(), logs, shell, *others, acknowledge)
+        first = (self._fix_key(), acknowledge)
         if self.card.has_problem or (self.console.overview and self.console.overview.troubles):
             return (*first, logs, shell, *others)
         return (*first, *others, logs, shell)

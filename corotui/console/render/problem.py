@@ -31,8 +31,12 @@ def present_entries(
     causes: Sequence[LabelledText] = (),
     *,
     is_busy: bool = False,
+    is_preliminary: bool = False,
 ) -> list[LabelledText]:
-    """Return what is wrong now. Diagnosed `causes` take the place of the monitor's findings."""
+    """Return what is wrong now. Diagnosed `causes` take the place of the monitor's findings.
+
+    They include the effect on clients, unless the diagnosis `is_preliminary`.
+    """
     entries = list(_age_entries(ring, context.now))
     is_stale = bool(entries)
     failover = describe_failover(ring, context.now)
@@ -43,16 +47,9 @@ def present_entries(
     findings = _finding_entries(ring, context.now)
     has_trouble = bool(findings) or any(trouble.kind is not HealthKind.UNSTABLE for trouble in overview.troubles)
     effect = overview.verdict.effect
-    if causes:
-        entries += causes
-    elif is_settled and has_trouble and effect and _has_clients(ring):
-        entries = [
-            LabelledText("Clients", effect, "broken" if overview.verdict.has_outage else ""),
-            *entries,
-            *findings,
-        ]
-    else:
-        entries += findings
+    if is_settled and has_trouble and effect and _has_clients(ring) and (is_preliminary or not causes):
+        entries.insert(0, LabelledText("Clients", effect, "broken" if overview.verdict.has_outage else ""))
+    entries += causes or findings
     is_explained = any(finding.code == PACEMAKER_UNKNOWN and finding.severity in _STYLES for finding in ring.findings)
     if are_services_unread(ring) and ring.any_reachable and not is_explained:
         entries.append(LabelledText("Unknown", _why_unread(ring), "needs"))

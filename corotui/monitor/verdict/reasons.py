@@ -21,7 +21,7 @@ from corotui.monitor.membership import split_off
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.grid import guest_rows
 from corotui.monitor.overview.nodes import overview_nodes
-from corotui.monitor.pacemaker_checks.codes import PACEMAKER_UNKNOWN
+from corotui.monitor.pacemaker_checks.codes import FAILED, PACEMAKER_UNKNOWN
 from corotui.monitor.services.check_result import CheckOutcome
 from corotui.monitor.stability.restart_loops import LOOP_CODES
 from corotui.monitor.stability.text import describe_instability
@@ -52,6 +52,7 @@ def find_reasons(ring: Ring, diagnosis: Sequence[Finding] = ()) -> tuple[HealthP
     present = [item for item in diagnosis if item.severity in (Severity.ERROR, Severity.WARNING) and not item.is_past]
     problems += _diagnosed_outages(ring, present)
     problems += _diagnosed_restarts(present)
+    problems += _failure_loops([*ring.findings, *present])
     if not worst_state(problems).is_fault:  # otherwise an error is probably the cause of that fault
         problems += error_problems(present)
     if not problems:
@@ -86,12 +87,10 @@ def _diagnosed_restarts(findings: Sequence[Finding]) -> Iterator[HealthProblem]:
 
 
 def _hidden_loops(findings: Sequence[Finding]) -> Iterator[HealthProblem]:
-    """Yield the loops that leave no sign between their rounds, such as that of a resource with a `failure-timeout`."""
+    """Yield the nodes whose loops leave no sign between their rounds."""
     for finding in findings:
         if finding.disturbs and finding.node:
             yield HealthProblem(HealthKind.UNSTABLE, node=finding.node, text=f"unstable: {finding.node} keeps leaving")
-        elif finding.disturbs:
-            yield HealthProblem(HealthKind.UNSTABLE, finding.place, text=f"{finding.place} keeps failing")
 
 
 def error_problems(findings: Sequence[Finding]) -> Iterator[HealthProblem]:
@@ -142,6 +141,14 @@ def _stability_problems(ring: Ring) -> Iterator[HealthProblem]:
 
 def _restart_loop(daemon: str, node: str) -> HealthProblem:
     return HealthProblem(HealthKind.RESTART_LOOP, daemon, node, f"{daemon} keeps restarting on {node}")
+
+
+def _failure_loops(findings: Sequence[Finding]) -> Iterator[HealthProblem]:
+    """Only the doctor's findings have the loop of a resource whose failures expire with `failure-timeout`."""
+    for finding in findings:
+        if finding.code == FAILED:
+            for name in finding.disturbs:
+                yield HealthProblem(HealthKind.FAILURE_LOOP, name, text=f"{name} keeps failing")
 
 
 def _corosync_problems(ring: Ring) -> list[HealthProblem]:

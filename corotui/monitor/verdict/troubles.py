@@ -108,9 +108,11 @@ def _finding_of(problem: HealthProblem, diagnosis: Sequence[Finding]) -> Finding
 def _finding_trouble(kind: HealthKind, finding: Finding) -> Trouble:
     """The sentence of a finding can be too long for a header, so the short form has the words of its code."""
     about = finding.node or finding.place or CLUSTER
-    if finding.code.startswith("resource-") and finding.place:  # any other place may be a file or an interface
+    code = finding.code
+    if code.startswith("resource-") and finding.place:  # any other place may be a file or an interface
         about = finding.place
-    short_text = f"{about}: {finding.code.replace('-', ' ')}"
+        code = code.removeprefix("resource-")
+    short_text = f"{about}: {code.replace('-', ' ')}"
     return Trouble(kind, text=finding.headline.rstrip("."), about=about, short_text=short_text)
 
 
