@@ -3,8 +3,8 @@
 import asyncio
 from collections.abc import Sequence
 
-from corotui.diagnosis.doctor.assess.stored.for_incidents import CLOCK_ERROR, with_kept_causes
-from corotui.diagnosis.incidents.model import IncidentReport
+from corotui.diagnosis.doctor.assess.stored.for_incidents import with_kept_causes
+from corotui.diagnosis.incidents.model import CLOCK_ERROR, IncidentReport
 from corotui.directory.directory import Directory
 from corotui.monitor.history.store import latest_events
 from corotui.monitor.model import RingEvent

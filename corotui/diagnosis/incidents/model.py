@@ -17,6 +17,8 @@ from corotui.stack.pacemaker.input_changes import InputChange
 
 SWITCHOVER = "switchover"
 """The case of a failover test that moves services without a failure."""
+CLOCK_ERROR = 10.0
+"""The seconds by which this machine's time for a diagnosis may precede the nodes' time for its fault."""
 
 
 class IncidentKind(StrEnum):

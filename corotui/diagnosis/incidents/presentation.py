@@ -7,7 +7,7 @@ from corotui.cluster.phrasing import format_clock, format_datetime
 from corotui.diagnosis.incidents.downtime_text import link_failures_text
 from corotui.diagnosis.incidents.evidence import Statement
 from corotui.diagnosis.incidents.model import EntryRole, Incident, IncidentReport, LinkFailures, Unknown
-from corotui.diagnosis.incidents.text import Sentence, kept_cause_text, line_location
+from corotui.diagnosis.incidents.text import Sentence, line_location, link_cause_text
 from corotui.monitor.stability.observation import Observation
 from corotui.stack.logs.model import LogEvent
 
@@ -46,9 +46,10 @@ def link_sentences(report: IncidentReport) -> list[Sentence]:
 
 
 def link_sentence(failures: LinkFailures) -> Sentence:
-    texts = [link_failures_text(failures), *map(kept_cause_text, failures.earlier_diagnoses)]
-    if failures.diagnosis is not None:
-        texts.append(kept_cause_text(failures.diagnosis))
+    texts = [link_failures_text(failures)]
+    for cause in (*failures.earlier_diagnoses, failures.diagnosis):
+        if cause is not None:
+            texts.append(link_cause_text(cause, failures))
     return Sentence(" ".join(texts), failures)
 
 

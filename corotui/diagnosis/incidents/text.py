@@ -19,6 +19,7 @@ from corotui.diagnosis.incidents.decision_text import (
 from corotui.diagnosis.incidents.downtime_text import downtime_text, overlap_text
 from corotui.diagnosis.incidents.evidence import Statement
 from corotui.diagnosis.incidents.model import (
+    CLOCK_ERROR,
     Confidence,
     FenceMethod,
     FenceOutcome,
@@ -26,6 +27,7 @@ from corotui.diagnosis.incidents.model import (
     Incident,
     IncidentKind,
     KeptCause,
+    LinkFailures,
     LoggedChangeKind,
     Loop,
     Promotion,
@@ -292,8 +294,23 @@ def cause_text(incident: Incident) -> str:
 
 def kept_cause_text(kept: KeptCause) -> str:
     """Describe what the doctor found at the time, and the fix."""
-    concluded = "found" if kept.is_certain else "suspected"
-    sentences = [f"{kept.title}. The doctor {concluded} that at {format_clock(kept.at)}."]
+    return _with_proof(f"{kept.title}. The doctor {_concluded(kept)} that at {format_clock(kept.at)}.", kept)
+
+
+def link_cause_text(kept: KeptCause, failures: LinkFailures) -> str:
+    """Begin with the time, because the title is in the present tense, and may not explain the last failure."""
+    when = f"At {format_clock(kept.at)}"
+    if kept.at < failures.last - CLOCK_ERROR:
+        when = f"During an earlier failure, at {format_clock(kept.at)}"
+    return _with_proof(f"{when}, the doctor {_concluded(kept)}: {kept.title}.", kept)
+
+
+def _concluded(kept: KeptCause) -> str:
+    return "found" if kept.is_certain else "suspected"
+
+
+def _with_proof(sentence: str, kept: KeptCause) -> str:
+    sentences = [sentence]
     if kept.proof:
         sentences.append(f"Its evidence: {kept.proof.removesuffix('.')}.")
     if kept.fixed_at is not None:

@@ -14,6 +14,7 @@ from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.cluster_events import logged_events
 from corotui.diagnosis.incidents.fix_notes import note_text
 from corotui.diagnosis.incidents.model import PreventionKind, UnknownKind
+from corotui.diagnosis.incidents.presentation import link_sentence
 from corotui.diagnosis.incidents.text import cause_text, short_cause
 from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.model import RingEvent
@@ -68,6 +69,20 @@ def test_failures_of_one_link_keep_each_of_their_causes() -> None:
     (failures,) = with_kept_causes(analyse(log_set(lines, shifted(lines, 300))), events).link_failures
     assert [cause.code for cause in failures.earlier_diagnoses] == ["host-firewall"]
     assert failures.diagnosis.code == "address-gone"
+
+
+@pytest.mark.parametrize(("times", "is_earlier"), [((106,), True), ((106, 406), False), ((406,), False)])
+def test_cause_of_an_earlier_link_failure_is_not_given_for_the_last(times: tuple[int, ...], is_earlier: bool) -> None:
+    lines = """
+        102 ac corosync [KNET  ] link: host: 2 link: 1 is down
+        132 ac corosync [KNET  ] rx: host: 2 link: 1 is up
+    """
+    event = diagnosed_event(replace(FIREWALL, severity=Severity.WARNING, links=(1,)), "")
+    events = [replace(event, at=START + at) for at in times]
+    (failures,) = with_kept_causes(analyse(log_set(lines, shifted(lines, 300))), events).link_failures
+    text = link_sentence(failures).text
+    assert RULE in text
+    assert ("During an earlier failure" in text) == is_earlier
 
 
 def test_change_that_is_only_listed_beside_a_finding_is_not_its_evidence() -> None:

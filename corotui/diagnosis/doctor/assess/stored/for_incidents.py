@@ -12,7 +12,6 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from math import inf
-from typing import Final
 
 from corotui.classes import dataclass
 from corotui.cluster.basis import SEEN
@@ -33,6 +32,7 @@ from corotui.diagnosis.doctor.parts import affected_nodes, recorded_finding
 from corotui.diagnosis.incidents.duration import fault_extents
 from corotui.diagnosis.incidents.fix_notes import noted_causes
 from corotui.diagnosis.incidents.model import (
+    CLOCK_ERROR,
     FenceOutcome,
     Incident,
     IncidentReport,
@@ -45,8 +45,6 @@ from corotui.diagnosis.incidents.model import (
 from corotui.stack.logs.kinds import LogKind
 lazy from corotui.monitor.model import RingEvent
 
-CLOCK_ERROR: Final = 10.0
-"""The seconds by which this machine's time for a diagnosis may precede the nodes' time for its fault."""
 _AT_THE_TIME = 600.0  # seconds; after a longer time without a diagnosis, the cause may have changed
 _OF_RESTARTS = (RESTARTS, PACEMAKER_RESTARTS)
 _BETWEEN_ROUNDS = 60.0  # seconds after a round in which the monitor has diagnosed its loop
@@ -155,7 +153,8 @@ def _with_link_cause(failures: LinkFailures, looks: Sequence[_Look]) -> LinkFail
     by_code: dict[str, KeptCause] = {}
     for look in looks:
         if belongs_to(look.observed, extent) and _explains(look.cause, subjects):
-            by_code.setdefault(look.cause.code, replace(look.cause, is_trigger=True))
+            by_code.pop(look.cause.code, None)  # its last time shows whether it explains the last failure
+            by_code[look.cause.code] = replace(look.cause, is_trigger=True)
     found = tuple(by_code.values())[: failures.count]
     if not found:
         return failures
