@@ -93,7 +93,7 @@ def break_and_look(recorder: Recorder, cluster: practice.PracticeCluster) -> Non
     recorder.wait(LEAD + 30)  # so that the boot of the fenced node is not new
     rotate_keys(cluster)
     recorder.wait(60)
-    recorder.until(lambda text: "New in the log" in text)
+    recorder.until(lambda text: "New log" in text)
     recorder.mark("unknown")
     recorder.press("o", lambda text: "New means" in text)
     recorder.mark("logs")

@@ -442,7 +442,7 @@ async def run_logs(folder: Path) -> None:
             await camera.fill_timeline()
             rotate_keys(cluster)
             await asyncio.sleep(60)
-            await camera.until(lambda _: "New in the log" in camera.screen)
+            await camera.until(lambda _: "New log" in camera.screen)
             await camera.take("overview-new-line")
             await camera.press("o")
             await camera.until(lambda _: "New means" in camera.screen)

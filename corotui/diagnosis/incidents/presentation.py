@@ -46,10 +46,8 @@ def link_sentences(report: IncidentReport) -> list[Sentence]:
 
 
 def link_sentence(failures: LinkFailures) -> Sentence:
-    texts = [link_failures_text(failures)]
-    for cause in (*failures.earlier_diagnoses, failures.diagnosis):
-        if cause is not None:
-            texts.append(link_cause_text(cause, failures))
+    causes = filter(None, (*failures.earlier_diagnoses, failures.diagnosis))
+    texts = [link_failures_text(failures), *(link_cause_text(cause, failures) for cause in causes)]
     return Sentence(" ".join(texts), failures)
 
 
