@@ -138,6 +138,11 @@ def test_failed_cleanup_of_a_quorum_device_is_not_a_success() -> None:
     run_safely("pair/qdevice/request-fails@qdevice-end#1/recover+30/colleague/first")
 
 
+def test_recovery_announces_the_move_of_a_service_that_is_down_at_first() -> None:
+    run = run_safely("unfenced/restart-moving/killed@45,monitor-fails@41/recover+2")
+    assert run.workstation.invocations[1].code == 0
+
+
 def test_rollback_keeps_the_nodelist_while_a_new_node_may_still_run() -> None:
     run = run_safely("preferred/member-add/queries-fail@105/undo+2/pacemaker")
     assert "may still be a member" in run.workstation.invocations[0].last_message

@@ -112,7 +112,7 @@ def simulated_impacts(
             until = tuple(stopped) if final.state is ServiceState.DOWN else ()
             impacts.append(ServiceImpact(service.name, ServiceEffect.STAYS_DOWN, (), until, final.has_only_standbys))
         elif final.is_working:
-            impacts.append(ServiceImpact(service.name, ServiceEffect.STARTS, _place(final)))
+            impacts.append(_starting_impact(final, results))
         elif final.state is ServiceState.DOWN and is_cold:
             impacts.append(_cold_start_impact(final))
         elif final.state is ServiceState.DOWN:
@@ -123,6 +123,14 @@ def simulated_impacts(
 def _is_acted_on(service: PacemakerService, simulations: Sequence[Simulation]) -> bool:
     names = {resource.name for resource in (*service.resources, *service.implicit)}
     return any(action.resource in names for simulation in simulations for action in simulation.actions)
+
+
+def _starting_impact(final: PacemakerService, results: Sequence[_StageResult]) -> ServiceImpact:
+    """Return the outcome for a service that is down before the change. Once it has started, it has clients again."""
+    for index, result in enumerate(results):
+        if result.takes_down(final.name):
+            return _passing_impact(result.before[final.name], results[index:])
+    return ServiceImpact(final.name, ServiceEffect.STARTS, _place(final))
 
 
 def _cold_start_impact(final: PacemakerService) -> ServiceImpact:
