@@ -132,7 +132,7 @@ CASES: dict[str, tuple[list[Scrapes], dict[int, list[str]]]] = {
             [text(with_attempts(scrapes.with_replica(ReplicaState.IN_SYNC), {"db": ClientAttempt("", "refused")}))] * 2
             + [OK]
         ],
-        {0: [], 1: ["ClusterProbeFailed cluster=db"], 2: []},
+        {0: [], 1: ["ClusterProbeFailed cluster=db", "ClusterServiceDown cluster=db service=db state=down"], 2: []},
     ),
     "probe that fails only for the exporter": (
         [
