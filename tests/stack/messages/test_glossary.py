@@ -115,10 +115,7 @@ def imported_constants(tree: ast.Module) -> dict[str, str]:
 @pytest.mark.slow
 def test_described_refusal_codes_are_those_of_the_planners() -> None:
     trees = SOURCE.trees.values()
-    all_constants: dict[str, str] = {}
-    for tree in trees:
-        all_constants |= string_constants(tree)
-    given = {code for tree in trees for code in refusal_codes(tree, all_constants | string_constants(tree))}
+    given = {code for tree in trees for code in refusal_codes(tree, imported_constants(tree) | string_constants(tree))}
     assert len(given) > 50
     assert given - set(load_refusal_codes()) - set(load_finding_codes()) == set()
     all_source = "".join(SOURCE.files.values())
