@@ -157,10 +157,12 @@ def _partition(
     # A member that the cluster directory does not list is known only to its peers.
     nodes += [OverviewNode(name, NodeCondition.MEMBER) for name in names if name not in known]
     is_quorate = any(view.quorate for view in own) or (ring.quorate and names == ring.members)
+    # A node that is cut off can count its own vote alone before the others have noticed that it is gone.
+    counting = [view for view in own if view.quorate] or own
     return RingSide(
         SideStanding.QUORATE if is_quorate else SideStanding.INQUORATE,
         tuple(nodes),
-        min((view.total_votes for view in own if view.total_votes is not None), default=None),
+        min((view.total_votes for view in counting if view.total_votes is not None), default=None),
         any(view.device is not None and bool(view.device.votes) for view in own),
     )
 

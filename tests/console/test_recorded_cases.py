@@ -23,7 +23,9 @@ def faults_of(state, name: str, parts: list[str]) -> list[str]:
     problems, guidance = state.diagnosis.problems, state.diagnosis.guidance
     if problems and name != "ring":
         shown = " ".join(map(words_of, parts))
-        wanted = (problems[0].what, guidance.title, guidance.impact)
+        wanted = [problems[0].what, guidance.title]
+        if (name, guidance.impact) != ("overview", "No services are configured."):  # the card then has no "Clients"
+            wanted.append(guidance.impact)
         faults += [f"not in view: {text}" for text in wanted if words_of(text) not in shown]
     return faults
 

@@ -26,6 +26,12 @@ def test_side_with_quorum_comes_first_and_nodes_without_an_answer_last() -> None
     assert all(link.is_whole for link in shape.links), "the gap between the sides is no fault of a link"
 
 
+def test_side_with_quorum_does_not_show_the_votes_of_a_node_that_has_already_lost_it() -> None:
+    ring = make_ring(names(1, 3))
+    alone = replace(ring.nodes[2], quorate=False, total_votes=1)
+    assert ring_shape(replace(ring, nodes=(*ring.nodes[:2], alone))).votes.present == 3
+
+
 def test_last_report_of_a_lost_node_does_not_make_a_second_partition() -> None:
     before = make_ring(names(1, 3))
     after = make_ring(names(1, 2), dead=("node3",))

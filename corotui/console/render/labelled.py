@@ -55,6 +55,9 @@ def render_entries(entries: Sequence[LabelledText], context: RenderContext, heig
 
 
 def _with_count(rows: list[Row], omitted: int, context: RenderContext) -> list[Row]:
+    """Add the count to the last row that has room for it. It never cuts a text, which may be the next step."""
     more = faint(f"  +{omitted} more")
-    last = StyledLine(rows[-1].line.truncate(context.width - more.width), more)
-    return [*rows[:-1], Row(last)]
+    for index in reversed(range(len(rows))):
+        if rows[index].line.width + more.width <= context.width:
+            return [*rows[:index], Row(StyledLine(rows[index].line, more)), *rows[index + 1 :]]
+    return rows
