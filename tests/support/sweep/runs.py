@@ -140,10 +140,10 @@ def _observe_findings(patch: pytest.MonkeyPatch, run: Run) -> None:
             run.established.add((finding.code, finding.node))
         return with_subjects(finding)
 
-    def note_incidents(findings: Sequence[Finding], incidents: Sequence[Incident], now: float) -> Sequence[Finding]:
+    def note_incidents(findings: Sequence[Finding], incidents: Sequence[Incident], *times) -> Sequence[Finding]:
         for incident in incidents:
             note(incident_finding(incident))
-        return with_incidents(findings, incidents, now)
+        return with_incidents(findings, incidents, *times)
 
     def note_explained_loss(events: KnownEvents, item: Disturbance) -> Disturbance:
         """A token loss that a crash or a fencing explains is an instability if that event was not read."""
