@@ -13,6 +13,7 @@ from corotui.console.keys import NO_KEY, KeyBinding, display_key
 from corotui.console.render.layout import EMPTY_LINE, Row, StyledLine, StyleName
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import RowList
+lazy from corotui.console.progress_bar import TotalBar
 
 BORDERS = 2
 """The lines and the columns that a panel's border takes."""
@@ -27,6 +28,7 @@ class Panel(ConsolePart, Vertical):
         self.title_line = EMPTY_LINE
         """The text in the upper border."""
         self._shown: object = None
+        self._bar: TotalBar | None = None
 
     def show_title(self, title: StyledLine | str, note: StyledLine = EMPTY_LINE, *, tone: StyleName = "") -> None:
         """Set the texts in the upper and the lower border. A `tone` colors the border."""
@@ -39,6 +41,19 @@ class Panel(ConsolePart, Vertical):
         self.border_subtitle = self.style_context.to_content(note)
         for name in _TONES:
             self.set_class(name == tone, name)
+
+    def show_progress(self, share: float | None) -> None:
+        """Show a bar in the first line for a share between 0 and 1. None removes it, and with it its timer."""
+        if share is None:
+            if self._bar is not None:
+                self._bar.remove()
+                self._bar = None
+            return
+        if self._bar is None and self.is_mounted:
+            self._bar = TotalBar(is_ascii=self.style_context.ascii)
+            self.mount(self._bar, before=0)
+        if self._bar is not None:
+            self._bar.update(progress=share)
 
     def set_height(self, lines: int) -> None:
         """Set the height with the border, or hide the panel with 0."""
@@ -151,7 +166,6 @@ class KeyButtons(ButtonRow):
             width -= StyledLine(shown_key, key.label).width + self._MARGINS
             if width >= 0:
                 fitting.append((key, shown_key))
-        self.display = bool(fitting)
         for key, shown_key in fitting[len(self._buttons) :] if self.is_mounted else ():
             button = KeyButton(key.key, shown_key, key.label)
             button.can_focus = False

@@ -10,7 +10,8 @@ from textual.message import Message
 from textual.strip import Strip
 from textual.widget import Widget
 
-from corotui.console.render.layout import BLANK, EMPTY_LINE, StyledLine
+from corotui.console.controls import BORDERS, Panel
+from corotui.console.render.layout import BLANK, EMPTY_LINE, StyledLine, StyleName
 from corotui.console.render.picture.parts import NO_OVERLAY, Overlay, Picture
 from corotui.console.render.ring import LinkItem
 from corotui.console.terminal.app import ConsolePart
@@ -137,3 +138,21 @@ class RingPicture(ConsolePart, Widget, can_focus=True):
         if self._restyle is not None:
             line = self._restyle(line)
         return self.style_context.to_strip(line, self.size.width, first=BLANK)
+
+
+class ShapePanel(Panel):
+    """A picture of the ring in which nothing can be selected."""
+
+    def __init__(self) -> None:
+        self._picture = RingPicture(focusable=False)
+        super().__init__(self._picture)
+        self.display = False
+
+    def show_shape(self, title: str, shape: RingShape, width: int, room: int, tone: StyleName = "") -> int:
+        """Draw a shape, and return the panel's height. It exceeds `room` only if the smallest picture does."""
+        self._picture.set_shape(shape)
+        self._picture.fit(width - BORDERS, room - BORDERS)
+        self.show_title(title, tone=tone)
+        height = len(self._picture.picture.lines) + BORDERS
+        self.set_height(height)
+        return height

@@ -9,24 +9,18 @@ from corotui.console.render.ring import LinkItem
 from corotui.console.themes import THEME_NAMES, choose_palette, palette_named, remembered_theme
 from corotui.diagnosis.doctor.guidance import NO_GUIDANCE
 from tests.support import console_states, overviews, reviews
-from tests.support.open_console import Console, console
+from tests.support.mouse import click
+from tests.support.open_console import console
 from tests.support.overviews import diagnosed
 from tests.support.ring_shapes import cut_off, make_ring, names, state_of
 from tests.support.states import NOW
-
-
-async def click(ui: Console, text: str, times: int = 1) -> None:
-    """Click on the first place where the screen has a text."""
-    y = next(number for number, line in enumerate(ui.lines) if text in line and number > 0)
-    await ui.pilot.click(offset=(ui.lines[y].index(text), y), times=times)
-    await ui.settle()
 
 
 async def test_cursor_follows_the_trouble_until_the_operator_moves_it() -> None:
     async with console(state_of(make_ring(names(1, 16), links=2))) as ui:
         await ui.become(state_of(make_ring(names(1, 16), links=2, down=cut_off(1, "node12", names(1, 16)))))
         assert ui.pane.selected == "node12"
-        assert "node12 is cut off" in ui.words
+        assert "Link 1: down for node12" in ui.words
         await ui.press("up")
         await ui.become(state_of(make_ring(names(1, 15), dead=("node16",), links=2)))
         assert ui.pane.selected == "node11"

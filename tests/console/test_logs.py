@@ -147,7 +147,7 @@ async def test_doctor_shows_the_last_diagnosis_with_its_age_while_it_examines_th
         await ui.press("3")
         await ui.until(lambda: ("diagnose",) in ui.workflow.calls)
         assert "40 s ago" in ui.words
-        assert "remove the cause" in ui.words
+        assert "Remove the cause" in ui.words
         ui.workflow.gate.set()
 
 

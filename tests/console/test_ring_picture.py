@@ -60,7 +60,7 @@ def test_large_split_names_both_sides_with_their_votes() -> None:
 def test_node_that_has_lost_a_link_is_named_in_a_large_cluster() -> None:
     ring = make_ring(names(1, 32), links=8, down=cut_off(5, "node29", names(1, 32)))
     text = text_of(ring, height=7)
-    assert "Link 5: node29 is cut off" in text
+    assert "Link 5: down for node29" in text
     assert len(text.splitlines()) <= 7, "the seven whole links share a line"
 
 

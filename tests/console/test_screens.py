@@ -166,7 +166,7 @@ async def test_doctor_leads_with_the_outage_and_keeps_enter_from_the_dangerous_w
     async with console(replace(console_states.ring(healthy=False), doctor=(finding,))) as ui:
         ui.workflow.guidance = Guidance("db has no primary.", finding)
         await ui.press("d")
-        assert ui.words.index("db has no primary.") < ui.words.index("Next step: power on node3")
+        assert ui.words.index("db has no primary.") < ui.words.index("Next Power on node3")
         await ui.press(key)
         assert isinstance(ui.app.screen, ConfirmDialog) == opens_plan
 
@@ -183,7 +183,7 @@ async def test_doctor_sets_a_long_step_apart_and_leaves_the_risks_of_the_dangero
     async with console(replace(console_states.ring(healthy=False), doctor=(finding,))) as ui:
         ui.workflow.guidance = Guidance("db has no primary.", finding)
         await ui.press("d")
-        assert re.search(r"\n\W+\n\W+Next step:", ui.text)
+        assert re.search(r"\n\W+\n\W+Next +Power", ui.text)
         assert declare.consequence not in ui.words
         await ui.press("v")
         assert declare.consequence in ui.words

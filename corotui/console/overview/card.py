@@ -9,7 +9,7 @@ from corotui.console.controls import BORDERS, KeyButtons, Panel
 from corotui.console.keys import KeyBinding
 from corotui.console.new_line_watch import NewLineWatch
 from corotui.console.render.layout import RenderContext, Row, StyleName, mark
-from corotui.console.render.reboot import is_explained, render_interruption, render_reboot
+from corotui.console.render.reboot import finished_share, is_explained, render_interruption, render_reboot
 from corotui.console.render.ring import as_planned, render_operation_note
 from corotui.console.session import Session
 from corotui.console.widgets import RowList
@@ -30,6 +30,7 @@ lazy from corotui.console.render.problem import (
 
 _OUTPUT_LINES = 5  # of a reboot's failed command
 _TALL = 16  # lines of room from which those are shown
+_ROOM_BESIDE_BAR = 6  # lines that a progress bar must leave for the border and for a problem
 
 
 class Card(Panel):
@@ -127,7 +128,10 @@ class Card(Panel):
 
     def show_contents(self, keys: Sequence[KeyBinding], context: RenderContext, room: int) -> int:
         """Show what `read` has decided, with a button for each key. Return the card's height."""
-        frame = BORDERS + bool(keys)
+        reboot = self._session.state.running_reboot
+        has_bar = reboot is not None and room > len(self._first) + _ROOM_BESIDE_BAR
+        self.show_progress(finished_share(reboot) if reboot is not None and has_bar else None)
+        frame = BORDERS + bool(keys) + has_bar
         entries = render_entries(self._entries, context, room - frame - len(self._first) - len(self._last))
         if self._is_planned:
             entries = [Row(as_planned(row.line)) for row in entries]
@@ -139,6 +143,7 @@ class Card(Panel):
         return height
 
     def show_buttons(self, keys: Sequence[KeyBinding], context: RenderContext) -> None:
+        self._buttons.display = bool(keys)
         self._buttons.show_keys(keys, context.width)
 
 

@@ -13,13 +13,14 @@ from textual.widget import Widget
 from corotui.cluster.finding import RUNNING_CLUSTER, SETUP_OBSTACLES, Finding
 from corotui.cluster.phrasing import format_clock, format_count, format_wait
 from corotui.console import changes
-from corotui.console.controls import BORDERS, DetailsPanel, Panel
+from corotui.console.controls import BORDERS, DetailsPanel, KeyButtons, Panel
 from corotui.console.gate import Prepare, confirm_plan, plan_and_confirm
-from corotui.console.keys import KeyBinding, do_nothing
+from corotui.console.keymap.actions import key_table
+from corotui.console.keys import KeyBinding, do_nothing, with_own_keys
 from corotui.console.navigation import SETUP_STEPS
 from corotui.console.render.findings import alike_findings, find_selected
 from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, StyleName, faint, mark, plain_text
-from corotui.console.session import Session
+from corotui.console.session import UNSAVED_REASON, Session
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import RowList, StatusLine
 from corotui.engine.approve.approval import ChangePlan
@@ -30,6 +31,7 @@ from corotui.workflow.state import Step, WorkflowState
 from corotui.workflow.step_status import link_warnings, open_step_before, step_status
 
 _NARROW_WIDTH = 70  # cells of the screen below which the title shows the number of the step
+_ROOMY = 26  # lines of the pane from which an empty line follows the buttons
 
 
 def why_not_interrupted(state: WorkflowState) -> str:
@@ -47,6 +49,8 @@ class StepPane(ConsolePart, Vertical):
     """True if a wide screen shows details beside the rows. See `render_details`."""
     needs_full_width: ClassVar[bool] = False
     """True if the pane hides the list of steps."""
+    button_keys: ClassVar[Sequence[str]] = ()
+    """The default keys that the panel shows as buttons in its first line, the main one first."""
     shows_commands = False
     """True while the pane shows the shell commands of its fixes or its plan."""
     _result: object = None
@@ -58,20 +62,28 @@ class StepPane(ConsolePart, Vertical):
         self.workflow = console.workflow
         self.action_line = StatusLine()
         """In a setup step, the first line, which says what Enter does."""
-        self.action_line.display = self.step in SETUP_STEPS
+        self.action_line.display = self.step in SETUP_STEPS and not self.button_keys
         self.action_line.styles.height = 2
         self.row_list = RowList()
         """The pane's main list."""
         self.panel = Panel()
         """The panel around that list, whose title also shows a running operation."""
         self._details_panel = DetailsPanel()
+        self._toolbar = KeyButtons(self.press_button)
         self._last_size = Size()
 
     def compose(self) -> ComposeResult:
         with Horizontal():
+            yield from self.parts_before_panel()
             with self.panel:
+                if self.button_keys:
+                    yield self._toolbar
                 yield from self.panel_parts()
             yield self._details_panel
+
+    def parts_before_panel(self) -> Sequence[Widget]:
+        """Return the widgets to the left of the main panel. `side_width` must count them."""
+        return ()
 
     def panel_parts(self) -> Sequence[Widget]:
         """Return the widgets in the main panel, from top to bottom."""
@@ -169,7 +181,19 @@ class StepPane(ConsolePart, Vertical):
     def inner_size(self) -> Size:
         """The size inside the border of the main panel."""
         width, height = self.last_size
-        return Size(max(0, (width // 2 if self.is_split else width) - BORDERS), max(0, height - BORDERS))
+        return Size(max(0, width - self.side_width - BORDERS), max(0, height - BORDERS - self.toolbar_height))
+
+    @property
+    def side_width(self) -> int:
+        """The cells of the panels beside the main one."""
+        return (self.last_size.width + 1) // 2 if self.is_split else 0
+
+    @property
+    def toolbar_height(self) -> int:
+        """The lines of the buttons, with the empty line below them."""
+        if not self.button_keys:
+            return 0
+        return 2 if self.last_size.height >= _ROOMY else 1
 
     def context_for(self, panel_width: int) -> RenderContext:
         """Return the context for the rows of a list in a panel. The cursor and the scrollbar take a cell each."""
@@ -184,6 +208,8 @@ class StepPane(ConsolePart, Vertical):
     def on_row_list_moved(self) -> None:
         if self.is_split:
             self.update_content()
+        elif self.display:
+            self._show_buttons()
 
     def on_resize(self) -> None:
         self.update_content()
@@ -195,9 +221,25 @@ class StepPane(ConsolePart, Vertical):
             self.panel.show_title(self.render_title(self.title(), context))
             self.action_line.show(self._render_action(context))
             self.row_list.set_rows(self.render_rows(self.state, context))
+            self._show_buttons()
             self._details_panel.display = self.is_split
             if self.is_split:
-                self._details_panel.show(self.details_title(), self.render_details(self.state, context))
+                self._details_panel.styles.width = self.side_width
+                details = self.render_details(self.state, self.context_for(self.side_width))
+                self._details_panel.show(self.details_title(), details)
+
+    def _show_buttons(self) -> None:
+        """The row keeps its line without buttons, so that the text below it never jumps."""
+        if not self.button_keys:
+            return
+        bound = {key.key: key for key in (*self.key_bindings(self.state), self.enter_key())}
+        by_label: dict[str, KeyBinding] = {}
+        for name in self.button_keys:
+            key = bound.get(name)
+            if key is not None and key.label and key.disabled_reason in ("", UNSAVED_REASON):
+                by_label.setdefault(key.label, key)
+        self._toolbar.styles.height = self.toolbar_height
+        self._toolbar.show_keys(self.with_own_keys(list(by_label.values())), self.inner_size.width - 2)
 
     def details_title(self) -> str:
         return "Details"
@@ -245,6 +287,16 @@ class StepPane(ConsolePart, Vertical):
         A binding for "escape" replaces going back. It runs only if there is no filter to clear.
         """
         return ()
+
+    def with_own_keys(self, keys: Sequence[KeyBinding]) -> Sequence[KeyBinding]:
+        """Return keys of this pane as keys.toml has changed them."""
+        return with_own_keys(keys, self.style_context.keymap.screen_keys.get(key_table(self.step), {}))
+
+    def press_button(self, key: str) -> None:
+        """Run the key of a button that was clicked, wherever the focus is."""
+        self.console.show_message("")
+        if not self.press(key):
+            self.call_later(self.run_action, f"screen.click_key({key!r})")
 
     def press(self, key_name: str) -> bool:
         """Run the pane's action for a key, or show why it is disabled. Return False if the key is not bound."""

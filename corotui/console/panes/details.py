@@ -66,6 +66,7 @@ class DetailsPane(ClusterPane):
     """Shows `Session.subject`. The scores and operations are queried again whenever the CIB has changed."""
 
     heading = "Details"
+    button_keys = ("o", "exclamation_mark", "m", "S", "C")
 
     def __init__(self, console: Session) -> None:
         super().__init__(console)

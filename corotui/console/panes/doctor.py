@@ -4,6 +4,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
+from textual.app import ComposeResult
+
 from corotui.cluster.finding import (
     NODE_UNREACHABLE,
     PEERS_NOT_CHECKED,
@@ -27,18 +29,22 @@ from corotui.console.render.findings import (
     render_cause,
     render_evidence,
     render_instructions,
+    row_label,
     summarize_findings,
 )
 from corotui.console.render.layout import RenderContext, Row, StyledLine, cut_rows, mark, sections
+from corotui.console.ring_picture import ShapePanel
 from corotui.console.session import Session
 from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Diagnosis, Guidance
 from corotui.diagnosis.log_context.text import describe_heading, describe_line
 from corotui.monitor.changes.unfinished import CHANGE_INTERRUPTED
+from corotui.monitor.ring_shape import ring_shape
 from corotui.workflow.state import WorkflowState
 
 _FIX = "show the fix"  # the label of both Enter and f
 _NEW_LINES = 3
 _NEW_LINE_ROWS = 3
+_MIN_PICTURE = 5  # lines with the border
 
 
 def render_doctor(
@@ -122,9 +128,10 @@ def _render_step(guidance: Guidance, context: RenderContext, *, can_recover: boo
         step += " Press ! for a shell with the command, or y to copy it."
     elif guidance.remedy is not None and guidance.remedy.needs_search:
         step = f"{guidance.title}. Press o for the logs, and ! for a shell."
+    step = step[:1].upper() + step[1:]
     if guidance.remedy is None:
-        return context.text(step, first=StyledLine(("Next step: ", "accent")), indent=2)
-    rows = context.text(step, style="strong", first=StyledLine(("  Next step: ", "accent")), indent=2)
+        return context.text(step, first=row_label("Next", "key"))
+    rows = context.text(step, style="strong", first=row_label("Next", "key"))
     return rows if is_recovery else rows + render_instructions(guidance.remedy, context)
 
 
@@ -133,6 +140,7 @@ class DoctorPane(QueryPane):
 
     heading = "Doctor"
     has_details = True
+    button_keys = ("enter", "f", "o", "exclamation_mark", "r", "v")
     _gone: Finding | None = None
     """The finding that was fixed most recently, or None if no fix has been verified."""
 
@@ -142,6 +150,23 @@ class DoctorPane(QueryPane):
     def __init__(self, console: Session) -> None:
         super().__init__(console)
         self._new_lines = NewLineWatch(console, _NEW_LINES)
+        self._picture_panel = ShapePanel()
+
+    def compose(self) -> ComposeResult:
+        yield from super().compose()
+        yield self._picture_panel
+
+    def update_content(self) -> None:
+        """Render the causes. The ring gets the lines that they leave free."""
+        super().update_content()
+        ring = self.state.ring
+        width, height = self.last_size
+        room = min(self.inner_size.height - len(self.row_list.rows), height // 3)
+        shown = 0
+        if ring is not None and self.display and room >= _MIN_PICTURE:
+            shown = self._picture_panel.show_shape("Ring", ring_shape(ring), width, room)
+        if not 0 < shown <= room:
+            self._picture_panel.set_height(0)
 
     def on_mount(self) -> None:
         self.row_list.is_ranked = True  # a later result may put another cause above the preliminary one
@@ -206,6 +231,10 @@ class DoctorPane(QueryPane):
         )
         return [*self._render_age(context), *rows]
 
+    @property
+    def side_width(self) -> int:
+        return self.last_size.width * 2 // 5 if self.is_split else 0
+
     def details_title(self) -> str:
         return "Passed checks" if find_selected(self.state.doctor or (), self.selected) is None else "Evidence"
 
@@ -215,8 +244,7 @@ class DoctorPane(QueryPane):
         if cause is None:
             passed = [finding.what for finding in state.doctor or () if finding.severity is Severity.OK]
             return context.text(*passed, first=mark("done"))
-        evidence = tuple(item for item in cause.evidence if item.text.rstrip(". ") not in cause.what)
-        return render_evidence(replace(cause, evidence=evidence), replace(context, shows_commands=True))
+        return render_evidence(cause, context) or context.note("There is no further evidence.")
 
     def enter_key(self) -> KeyBinding:
         fix, again, *_ = self.key_bindings(self.state)

@@ -24,6 +24,7 @@ class FailoverPane(StepPane):
     step = Step.RING
     heading = "Failover test"
     needs_full_width = True
+    button_keys = ("enter", "T", "escape")
     _followed = -1
 
     def activate(self) -> None:
@@ -52,8 +53,12 @@ class FailoverPane(StepPane):
         super().update_content()
         record = self.state.failover
         if record is None or not self.row_list.rows:
+            self.panel.show_progress(None)
             return
         running, _ = running_case(record, self.state.progress_of(FAILOVER_VIEW))
+        finished = running if running >= 0 else len(record.results)
+        cases = len(record.results) + len(record.remaining)
+        self.panel.show_progress(finished / max(1, cases) if self.state.running_test else None)
         if running != self._followed:
             self._followed = running
             has_failed = any(result.problems for result in record.results)

@@ -9,6 +9,7 @@ from pathlib import Path
 from textual.widget import Widget
 
 from corotui.cluster.phrasing import format_datetime
+from corotui.console.controls import Panel
 from corotui.console.dialogs.base import Sheet
 from corotui.console.dialogs.forms import Form
 from corotui.console.keys import KeyBinding
@@ -17,13 +18,14 @@ from corotui.console.navigation import ExtraPane
 from corotui.console.panes.query import QueryPane
 from corotui.console.render.incidents import (
     render_incident,
+    render_incident_list,
     render_log_lines,
     render_without_incident,
     timeline_heading,
 )
 from corotui.console.render.layout import RenderContext, Row, StyledLine
 from corotui.console.session import Session
-from corotui.console.widgets import FormFields, StatusLine
+from corotui.console.widgets import FormFields, RowList, StatusLine
 from corotui.diagnosis.incidents import text
 from corotui.diagnosis.incidents.model import Incident, IncidentReport, TimelineEntry
 from corotui.diagnosis.incidents.present_state import present_of
@@ -39,12 +41,15 @@ from corotui.workflow.state import WorkflowState
 
 _PERIODS = (7, 30)  # days
 _SAME_MOMENT = 60.0  # seconds between a moment of the timeline and its incident
+_LIST_WIDTH = 38
+_MIN_PAGE = 80  # cells that the list must leave for the incident
 
 
 class IncidentsPane(QueryPane):
     """Shows one incident at a time, at first that of the present problem, or else the latest."""
 
     heading = "Incidents"
+    button_keys = ("enter", "less_than_sign", "greater_than_sign", "E", "o", "c")
     refreshes_itself = False  # a new incident would replace the one that the operator is reading
 
     def __init__(self, console: Session) -> None:
@@ -54,15 +59,62 @@ class IncidentsPane(QueryPane):
         self._wanted: tuple[float, IncidentReport | None] | None = None  # a time, and the report that is too old for it
         self._opened_from: ExtraPane | None = None
         self._answer: tuple[IncidentReport, Selection] | None = None
-        self._page: tuple[Incident, tuple[int, str], list[Row]] | None = None
+        self._page: tuple[Incident, tuple[int, str, bool], list[Row]] | None = None
         # The first line repeats the node names once they have scrolled out of view.
         self._column_names = StatusLine()
+        self.incident_list = RowList()
+        """All incidents, beside the one that is shown."""
+        self._list_panel = Panel(self.incident_list)
+        self._list_panel.display = False
+        self._list_panel.styles.width = _LIST_WIDTH
+        self._listed: tuple[Selection, list[Row]] | None = None
+
+    def parts_before_panel(self) -> Sequence[Widget]:
+        return (self._list_panel,)
 
     def panel_parts(self) -> Sequence[Widget]:
         return self._column_names, self.row_list
 
     def on_mount(self) -> None:
         self.watch(self.row_list, "scroll_y", self._show_column_names)
+
+    @property
+    def side_width(self) -> int:
+        has_room = self.last_size.width >= _LIST_WIDTH + _MIN_PAGE
+        return _LIST_WIDTH if has_room and self.incident is not None and self._wanted is None else 0
+
+    @property
+    def toolbar_height(self) -> int:
+        return 1  # the line for the names of the columns is mostly empty
+
+    @property
+    def focus_order(self) -> Sequence[Widget]:
+        return (self.row_list, self.incident_list) if self.side_width else (self.row_list,)
+
+    @property
+    def filtered_list(self) -> RowList:
+        return self.incident_list if self.incident_list.has_focus else self.row_list
+
+    def on_row_list_moved(self) -> None:
+        chosen = self.incident_list.selected
+        if self.incident_list.has_focus and isinstance(chosen, Incident) and chosen is not self.incident:
+            self._show(chosen)
+
+    def _show_list(self) -> None:
+        selection = self._selection
+        self._list_panel.display = self.side_width > 0
+        if selection is None or not self.side_width:
+            if self.incident_list.has_focus:
+                self.take_focus()
+            return
+        if self._listed is None or self._listed[0] is not selection:
+            self._listed = (selection, render_incident_list(selection, self.context_for(_LIST_WIDTH)))
+        shown = self.incident
+        rows = [Row(row.line.styled("key"), shown) if row.about is shown else row for row in self._listed[1]]
+        self.incident_list.set_rows(rows)
+        self._list_panel.show_title(f"Last {self._days} days")
+        if not self.incident_list.has_focus:
+            self.incident_list.select(shown)
 
     @property
     def _incidents(self) -> tuple[Incident, ...]:
@@ -110,6 +162,7 @@ class IncidentsPane(QueryPane):
         super().update_content()
         if self._wanted is not None and self.state.incidents is not self._wanted[1]:
             self._choose_at(self._wanted[0])
+        self._show_list()
         self._show_column_names()
 
     def activate(self) -> None:
@@ -143,9 +196,10 @@ class IncidentsPane(QueryPane):
             if not self._incidents:
                 sentences.append(_nothing_found(selection.report))
             return render_without_incident(selection, sentences, context)
-        key = (context.width, lead)
+        has_list = not self.side_width
+        key = (context.width, lead, has_list)
         if self._page is None or self._page[0] is not incident or self._page[1] != key:
-            self._page = (incident, key, render_incident(selection, incident, context, lead))
+            self._page = (incident, key, render_incident(selection, incident, context, lead, has_list=has_list))
         return self._page[2]
 
     def _show_column_names(self) -> None:
@@ -221,6 +275,7 @@ class IncidentsPane(QueryPane):
     def _show(self, incident: Incident) -> None:
         self._chosen = (incident.start, incident.nodes)
         self.update_content()
+        self.incident_list.select(incident)
         self.row_list.select(text.summary(incident)[0][1][0])
 
     def _show_log_lines(self) -> None:

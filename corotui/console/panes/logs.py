@@ -1,12 +1,15 @@
 """The Logs screen: the lines of all nodes about the row that was selected on another screen."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import aclosing
 from dataclasses import replace
 from enum import StrEnum
 from functools import partial
 from math import floor
+
+from textual.widget import Widget
+from textual.widgets import Tab, Tabs
 
 from corotui.cluster.extent import lasting
 from corotui.cluster.phrasing import format_clock
@@ -30,6 +33,8 @@ _ALL_EVERY = 3.0  # seconds between two queries for further lines
 _OVERLAP = 3.0  # seconds that are read again, because a line reaches its log a little late
 _MAX_LINES = 6000
 _WATCH = "log-context"
+_DETAILS_WIDTH = 50
+_MIN_LINES_WIDTH = 105  # cells that the details must leave for the lines
 
 
 class Lines(StrEnum):
@@ -38,6 +43,20 @@ class Lines(StrEnum):
     NEW = "new"
     ALL = "all"
     CLUSTER = "cluster"
+
+
+_TAB_LABELS = {Lines.NEW: "New lines", Lines.ALL: "All lines", Lines.CLUSTER: "Corosync and Pacemaker"}
+
+
+class _LinesTab(Tab):
+    """Reports only a click. `Tabs` also reports the tab that it activates when it is mounted."""
+
+    def __init__(self, lines: Lines, choose: Callable[[Lines], object]) -> None:
+        super().__init__(_TAB_LABELS[lines], id=lines.value)
+        self._choose = partial(choose, lines)
+
+    def on_click(self) -> None:
+        self._choose()
 
 
 def follow_cluster_log(console: Session) -> None:
@@ -54,20 +73,33 @@ def follow_cluster_log(console: Session) -> None:
     console.background.start_watch("logs", follow)
 
 
+def _render_line(line: LoggedLine, context: RenderContext) -> list[Row]:
+    """Return a log line in full. A line of the cluster's daemons has an explanation."""
+    if not is_of_cluster(line):
+        return sections(context.text(line.text), context.note(f"Logged by {line.program}."))
+    meaning = render_meaning(line.text, context) or context.note("No explanation is available.")
+    return sections(context.text(line.text), meaning)
+
+
+def _line_title(line: LoggedLine) -> str:
+    return f"{line.node} at {format_clock(line.at)}"
+
+
 def show_line(console: Session, line: LoggedLine) -> None:
-    """Show a log line in full. A line of the cluster's daemons has an explanation."""
-
-    def render(context: RenderContext) -> list[Row]:
-        if not is_of_cluster(line):
-            return sections(context.text(line.text), context.note(f"Logged by {line.program}."))
-        meaning = render_meaning(line.text, context) or context.note("No explanation is available.")
-        return sections(context.text(line.text), meaning)
-
-    console.open_dialog(Sheet(f"{line.node} at {format_clock(line.at)}", render))
+    """Show a log line in a dialog."""
+    console.open_dialog(Sheet(_line_title(line), partial(_render_line, line)))
 
 
 class LogsPane(ClusterPane):
     """Shows the logs of `Session.log_focus`. It queries the nodes only while it is shown."""
+
+    DEFAULT_CSS = """
+    LogsPane Tabs { height: 1; margin-left: 1; }
+    LogsPane Underline { display: none; }
+    LogsPane Tab { margin-right: 1; color: $foreground; background: $button; }
+    LogsPane Tab.-active { color: $background; background: $primary; text-style: bold; }
+    LogsPane Tab.-active:ansi { color: $primary; background: ansi_default; text-style: bold reverse; }
+    """
 
     heading = "Logs"
 
@@ -79,6 +111,29 @@ class LogsPane(ClusterPane):
         self._wanted_at: float | None = None
         """The time of the line that gets the cursor once the lines have arrived."""
         self._page: tuple[object, int, Sequence[Row]] = (None, 0, ())
+        self._tabs = Tabs(*(_LinesTab(lines, self._switch) for lines in Lines))
+        self._tabs.can_focus = False
+
+    def panel_parts(self) -> Sequence[Widget]:
+        return self._tabs, self.row_list
+
+    def _switch(self, lines: Lines) -> None:
+        self._show(lines, self._focus.at)
+        self.console.render_now()
+
+    @property
+    def is_split(self) -> bool:
+        return self.last_size.width >= _MIN_LINES_WIDTH + _DETAILS_WIDTH
+
+    @property
+    def side_width(self) -> int:
+        return _DETAILS_WIDTH if self.is_split else 0
+
+    def details_title(self) -> str:
+        return _line_title(self.selected) if isinstance(self.selected, LoggedLine) else "Line"
+
+    def render_details(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
+        return _render_line(self.selected, context) if isinstance(self.selected, LoggedLine) else ()
 
     def activate(self) -> None:
         super().activate()
@@ -137,6 +192,8 @@ class LogsPane(ClusterPane):
 
     def update_content(self) -> None:
         super().update_content()
+        if self._tabs.is_mounted:
+            self._tabs.active = self._lines.value
         lines = [row.about for row in self.row_list.rows if isinstance(row.about, LoggedLine)]
         at = self._wanted_at
         if at is None or not lines:
@@ -188,7 +245,7 @@ class LogsPane(ClusterPane):
         nodes = [selected.node] if isinstance(selected, LoggedLine) else self._focus.nodes
         return (
             KeyBinding("escape", "back", self.console.close_logs),
-            KeyBinding("c", following.value, partial(self._show, following, self._focus.at), about),
+            KeyBinding("c", following.value, partial(self._switch, following), about),
             shell_key(self.console, nodes),
         )
 

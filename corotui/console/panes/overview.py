@@ -53,7 +53,7 @@ class OverviewPane(ClusterPane):
 
     def __init__(self, console: Session) -> None:
         super().__init__(console)
-        self.card = Card(console, self._press_button)
+        self.card = Card(console, self.press_button)
         self.ring = RingPanel()
         self._services = ServicesPanel(self.row_list)
         self._timeline = TimelinePanel(console, console.show_ring)
@@ -290,10 +290,8 @@ class OverviewPane(ClusterPane):
         # Beside something that is broken, the button would seem to acknowledge that.
         if self.card.has_past or (self.card.has_problem and not self.card.is_broken):
             last.append(acknowledge_key(self.console))
-        keymap = self.style_context.keymap
-        own = keymap.screen_keys.get(key_table(self.step), {})
-        screens = with_own_keys(self._screen_keys(), keymap.global_keys.get(key_table(self.step), {}))
-        keys = (*with_own_keys(first, own), *screens, *with_own_keys(last, own))
+        chosen = self.style_context.keymap.global_keys.get(key_table(self.step), {})
+        keys = (*self.with_own_keys(first), *with_own_keys(self._screen_keys(), chosen), *self.with_own_keys(last))
         return [key for key in keys if key.disabled_reason in ("", UNSAVED_REASON)]
 
     def _screen_keys(self) -> list[KeyBinding]:
@@ -312,10 +310,10 @@ class OverviewPane(ClusterPane):
         has_manual_step = diagnosis.guidance.finding is not None and self._step is None
         return [KeyBinding("3", "instructions" if has_manual_step else "evidence", do_nothing)]
 
-    def _press_button(self, key: str) -> None:
+    def press_button(self, key: str) -> None:
         if key == "enter":  # on an event, the key itself would do something else
             self._move_focus(self.ring.picture)
-        self.call_later(self.run_action, f"screen.click_key({key!r})")
+        super().press_button(key)
 
     # Keys
 

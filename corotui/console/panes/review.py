@@ -7,7 +7,6 @@ from functools import partial
 from textual.app import ComposeResult
 
 from corotui.cluster.gaps import describe_gaps
-from corotui.console.controls import BORDERS, Panel
 from corotui.console.failover import failover_key
 from corotui.console.keys import KeyBinding
 from corotui.console.looking import focus_of_row, looking_keys
@@ -15,7 +14,7 @@ from corotui.console.panes.query import QueryPane
 from corotui.console.render.findings import render_cause, summarize_findings
 from corotui.console.render.layout import RenderContext, Row, sections
 from corotui.console.render.review import describe_acknowledged, render_outcomes
-from corotui.console.ring_picture import RingPicture
+from corotui.console.ring_picture import ShapePanel
 from corotui.console.session import Session
 from corotui.diagnosis.review.model import Component, SingleFailure
 from corotui.diagnosis.review.shape import shape_after
@@ -30,12 +29,11 @@ class ReviewPane(QueryPane):
     """Shows the outcome of each single failure, and the findings about the cluster's resilience."""
 
     heading = "Review"
+    button_keys = ("enter", "T", "o")
 
     def __init__(self, console: Session) -> None:
         super().__init__(console)
-        self._picture = RingPicture(focusable=False)
-        self._picture_panel = Panel(self._picture)
-        self._picture_panel.display = False
+        self._picture_panel = ShapePanel()
 
     def compose(self) -> ComposeResult:
         yield from super().compose()
@@ -56,11 +54,9 @@ class ReviewPane(QueryPane):
         if not isinstance(failure, SingleFailure) or ring is None or self.is_outdated or height < _MIN_HEIGHT:
             self._picture_panel.set_height(0)
             return
-        self._picture.set_shape(shape_after(ring_shape(ring), failure))
-        self._picture.fit(width - BORDERS, height // 3 - BORDERS)
         subject = _SUBJECTS.get(failure.component, "{}").format(failure.subject)
-        self._picture_panel.show_title(f"If {subject} fails")
-        self._picture_panel.set_height(len(self._picture.picture.lines) + BORDERS)
+        shape = shape_after(ring_shape(ring), failure)
+        self._picture_panel.show_shape(f"If {subject} fails", shape, width, height // 3)
 
     def summary(self, state: WorkflowState) -> str:
         if state.review is None or not state.review.findings:

@@ -29,7 +29,7 @@ from corotui.console.render.ring import (
     render_operation_note,
     render_ring,
 )
-from corotui.console.ring_picture import RingPicture
+from corotui.console.ring_picture import ShapePanel
 from corotui.console.session import Session
 from corotui.console.timeline_panel import TimelinePanel, describe_span
 from corotui.console.widgets import RowList
@@ -96,9 +96,7 @@ class RingPane(ClusterPane):
         self._graphs = RowList(focusable=False)
         self._graphs_panel = Panel(self._graphs)
         self._graphs_panel.display = False
-        self._picture = RingPicture(focusable=False)
-        self._picture_panel = Panel(self._picture)
-        self._picture_panel.display = False
+        self._picture_panel = ShapePanel()
         self._above = 0
         """The lines of the panels above the list."""
         self._peaks: LinkPeaks = {}
@@ -168,10 +166,9 @@ class RingPane(ClusterPane):
         past = self._past
         height = 0
         if past is not None and room > BORDERS:
-            self._picture.set_shape(ring_shape(past.ring))
-            self._picture.fit(self.last_size.width - BORDERS, room - BORDERS)
-            self._picture_panel.show_title(f"The ring at {format_clock(past.at)}", tone="needs")
-            height = min(room + 1, len(self._picture.picture.lines) + BORDERS)
+            title = f"The ring at {format_clock(past.at)}"
+            wanted = self._picture_panel.show_shape(title, ring_shape(past.ring), self.last_size.width, room, "needs")
+            height = min(room + 1, wanted)
         self._picture_panel.set_height(height)
         return height
 

@@ -1,15 +1,18 @@
 """Renders findings and their fixes in the same way for every step."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from corotui.cluster.finding import Finding, Remedy, Risk, Severity
 from corotui.cluster.phrasing import MAX_NAMES, format_list
-from corotui.console.render.layout import Cell, RenderContext, Row, StyledLine, StyleName, faint, item, mark, sections
+from corotui.console.render.layout import RenderContext, Row, StyledLine, StyleName, faint, item, mark, sections
 from corotui.stack.facts.model import NodeFacts
 from corotui.strings import with_period
 
+_SHORT_STEP = 3  # rows; a longer step is a paragraph of its own, so that a tired reader finds its start and its end
 _HEADLINES: dict[Severity, StyleName] = {Severity.ERROR: "broken", Severity.WARNING: "needs"}
-_SHORT_STEP = 2  # rows; a longer step is a paragraph of its own, so that a tired reader finds its start and its end
+MARGIN = len("  Confirm ")
+"""The cells before the texts that explain a cause."""
 
 
 def find_selected(findings: Sequence[Finding], selected: object) -> Finding | None:
@@ -43,53 +46,74 @@ def render_finding(finding: Finding, context: RenderContext, also_on: Sequence[s
     rows = context.text(finding.headline + also, first=StyledLine(" ", mark(finding.severity)))
     if finding.why and finding.severity in (Severity.ERROR, Severity.WARNING):
         rows += context.note(finding.why, first="   ")
-    rows += _render_test(finding, context, "   ")
+    if finding.basis.test:
+        rows += context.text(finding.basis.test, first=StyledLine(("   To confirm: ", "accent")), indent=3)
     for remedy in finding.remedies[:1]:
         if remedy.is_automatic:
             title = f"{remedy.title}, and likewise on the others" if also_on else remedy.title
             rows += context.text(title, first=StyledLine(("   fix: ", "accent")), indent=3)
-        rows += render_instructions(remedy, context, StyledLine(("   manual fix: ", "needs")))
+        rows += render_instructions(remedy, context, 3, StyledLine(("   manual fix: ", "needs")))
     return item(finding.key, rows)
+
+
+def row_label(word: str, style: StyleName = "context") -> StyledLine:
+    """Return the beginning of a row that explains a cause."""
+    return StyledLine("  ", (word, style)).pad(MARGIN)
 
 
 def render_cause(finding: Finding, context: RenderContext, step: Sequence[Row] = ()) -> list[Row]:
     """Return a diagnosed cause, its explanation and its fixes, then its evidence. `step` precedes the fixes."""
     prefix = f"{finding.node}: " if finding.node and finding.node not in finding.what else ""
-    headline = prefix + finding.headline
-    rows = context.text(headline, style=_HEADLINES.get(finding.severity, ""), first=mark(finding.severity))
+    style = _HEADLINES.get(finding.severity, "")
+    headline = context.text(prefix + finding.headline, style=style, first=mark(finding.severity))
+    rows = list(headline)
     if finding.why:
-        rows += context.note(finding.why, first="  ")
-    rows += _render_test(finding, context, "  ")
+        rows += context.text(finding.why, first=row_label("Why"))
+    if finding.basis.test:
+        rows += context.text(finding.basis.test, first=row_label("Confirm", "accent"))
     rest: list[Row] = []
     for remedy in finding.remedies:
-        label = "  Decision: " if remedy.is_decision else "  Fix: "
-        rest += context.text(remedy.title or "apply the fix", first=StyledLine((label, "accent")), indent=2)
+        label = row_label("Decide" if remedy.is_decision else "Fix", "accent")
+        rest += context.text(remedy_title(remedy), first=label)
         rest += render_instructions(remedy, context)
-    for effect in finding.effects:
-        rest += context.note(effect, first=faint("  Effect: "))
-    rest += render_evidence(finding, context)
-    if len(step) > _SHORT_STEP:
-        return item(finding.key, sections(rows, step, rest))
-    return item(finding.key, rows, step, rest)
+    rest += _render_notes("Effect", finding.effects, context)
+    rest += _render_notes("Seen", _describe_evidence(finding, context), context)
+    rows = sections(rows, step, rest) if len(step) > _SHORT_STEP else [*rows, *step, *rest]
+    # A highlight of 15 rows would mark nothing, so the rows below the headline only get the cursor's bar.
+    return item(finding.key, headline, [replace(row, item_width=0) for row in rows[len(headline) :]])
 
 
-def _render_test(finding: Finding, context: RenderContext, indent: str) -> list[Row]:
-    if not finding.basis.test:
-        return []
-    return context.text(finding.basis.test, first=StyledLine((f"{indent}To confirm: ", "accent")), indent=len(indent))
+def _render_notes(word: str, texts: Sequence[str], context: RenderContext) -> list[Row]:
+    rows: list[Row] = []
+    for text in texts:
+        rows += context.note(text, first=row_label("" if rows else word))
+    return rows
+
+
+def _describe_evidence(finding: Finding, context: RenderContext) -> list[str]:
+    """Return the observations behind a finding, and what was ruled out. Their sources come with the commands."""
+    texts = []
+    for evidence in finding.evidence:
+        source = ", ".join(filter(None, (evidence.node, evidence.source if context.shows_commands else "")))
+        texts.append(evidence.text if source in evidence.text else f"{evidence.text} ({source})")
+    if finding.ruled_out:
+        texts.append(f"Ruled out: {', '.join(finding.ruled_out)}")
+    return texts
 
 
 def render_evidence(finding: Finding, context: RenderContext) -> list[Row]:
-    """Return the observations behind a finding, and what was ruled out. Their sources come with the commands."""
-    rows: list[Row] = []
+    """Return the observations behind a finding below their nodes and sources, and then what was ruled out."""
+    by_origin: dict[tuple[str, str], list[str]] = {}
     for evidence in finding.evidence:
-        label = "  Seen: " if not rows else " " * len("  Seen: ")
-        source = ", ".join(filter(None, (evidence.node, evidence.source if context.shows_commands else "")))
-        is_named = source in evidence.text
-        rows += context.note(evidence.text if is_named else f"{evidence.text} ({source})", first=faint(label))
+        if evidence.text.rstrip(". ") not in finding.what:
+            by_origin.setdefault((evidence.node or "", evidence.source), []).append(evidence.text)
+    parts = []
+    for (node, source), texts in by_origin.items():
+        heading = context.note(source, first=StyledLine((f"{node}  " if node else "", "strong")))
+        parts.append((heading if node or source else []) + context.text(*texts, first=mark("info")))
     if finding.ruled_out:
-        rows += context.note(", ".join(finding.ruled_out), first=faint("  Ruled out: "))
-    return rows
+        parts.append(context.text("Ruled out", style="strong") + context.text(*finding.ruled_out, first=mark("done")))
+    return sections(*parts)
 
 
 def remedy_title(remedy: Remedy) -> str:
@@ -97,17 +121,20 @@ def remedy_title(remedy: Remedy) -> str:
     return remedy.title[:1].upper() + remedy.title[1:] or "Apply the fix"
 
 
-def render_instructions(remedy: Remedy, context: RenderContext, label: Cell = "   ") -> list[Row]:
+def render_instructions(
+    remedy: Remedy, context: RenderContext, margin: int = MARGIN, label: StyledLine | None = None
+) -> list[Row]:
     """Return the instructions for a manual fix, or the risk and, on request, the commands of an automatic one."""
+    blank = " " * margin
     rows: list[Row] = []
     if remedy.manual and not remedy.is_automatic:
-        rows += context.text(remedy.manual, first=label, indent=3)
+        rows += context.text(remedy.manual, first=label or blank, indent=margin)
     if context.shows_commands or not remedy.is_automatic:
-        rows += context.note(*remedy.shown_commands, first=faint(f"   {remedy.prompt} "))
+        rows += context.note(*remedy.shown_commands, first=faint(f"{blank}{remedy.prompt} "))
         if remedy.undo:
-            rows += context.note(remedy.undo, first="   ")
+            rows += context.note(remedy.undo, first=blank)
     if remedy.consequence and (remedy.risk is not Risk.NONE or (context.shows_commands and remedy.is_guarded)):
-        rows += context.text(with_period(remedy.consequence), style="needs", first="   ")
+        rows += context.text(with_period(remedy.consequence), style="needs", first=blank)
     return rows
 
 

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
+from string import digits
 from typing import Final, NamedTuple
 
 from corotui.classes import dataclass
@@ -254,9 +255,18 @@ def _render_heading(layout: _Layout) -> StyledLine:
     if not layout.place:
         columns += [StyledLine(name).pad(layout.cell) for name in layout.labels.values()]
         return _joined(columns).styled("context")
-    letters = max(1, layout.cell - 1)
-    ends = [StyledLine(name.partition(".")[0][-letters:]).pad(layout.cell) for name in layout.nodes]
+    ends = [StyledLine(end).pad(layout.cell) for end in _column_names(layout.nodes, max(1, layout.cell - 1))]
     return _joined([*columns, StyledLine("on").pad(layout.place), StyledLine(*ends)]).styled("context")
+
+
+def _column_names(nodes: Sequence[str], letters: int) -> list[str]:
+    """Return the names if they fit, or else their numbers if those differ, or else their last letters."""
+    names = [name.partition(".")[0] for name in nodes]
+    numbers = [name.removeprefix(name.rstrip(digits)) for name in names]
+    is_cut = any(len(name) > letters for name in names)
+    if is_cut and all(numbers) and len(set(numbers)) == len(numbers):
+        names = numbers
+    return [name[-letters:] for name in names]
 
 
 def _render_row(label: StyledLine, row: GridRow, layout: _Layout) -> StyledLine:

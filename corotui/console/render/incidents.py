@@ -5,7 +5,17 @@ from dataclasses import replace
 
 from corotui.cluster.phrasing import format_datetime
 from corotui.cluster.short_names import table_labels
-from corotui.console.render.layout import RenderContext, Row, StyledLine, StyleName, faint, item, mark, sections
+from corotui.console.render.layout import (
+    RenderContext,
+    Row,
+    StyledLine,
+    StyleName,
+    cut_rows,
+    faint,
+    item,
+    mark,
+    sections,
+)
 from corotui.diagnosis.incidents import text
 from corotui.diagnosis.incidents.coverage_text import coverage_text
 from corotui.diagnosis.incidents.listing import counts_text, list_incidents, row_headlines
@@ -29,23 +39,23 @@ _MIN_LAST_COLUMN = 24
 """An event runs from its node's column to the right edge, so only the last column needs room for a sentence."""
 _MAX_COLUMN = 44
 _MAX_NAME = 20
-_MAX_BESIDE = 9
 _MAX_LISTED = 6
-_STYLES: Mapping[EntryRole, StyleName] = {EntryRole.CONTEXT: "context", EntryRole.TRIGGER: "strong"}
+_HEADLINE_ROWS = 2
+_STYLES: Mapping[EntryRole, StyleName] = {
+    EntryRole.CONTEXT: "context",
+    EntryRole.TRIGGER: "broken",
+    EntryRole.RECOVERY: "verified",
+}
 
 
-def render_incident(selection: Selection, incident: Incident, context: RenderContext, lead: str = "") -> list[Row]:
+def render_incident(
+    selection: Selection, incident: Incident, context: RenderContext, lead: str = "", *, has_list: bool = True
+) -> list[Row]:
     """Return the page of an incident. The subject of an item is a timeline entry, a sentence or another incident."""
     report = selection.report
-    count = len(report.incidents)
     narrow = replace(context, width=context.measure)
     summary = _summary(incident, narrow)
-    listing: list[Row] = []
-    if context.width > context.measure + 40 and 1 < count <= _MAX_BESIDE:
-        lines = _incident_lines(selection, report.incidents, incident, context.width - context.measure - 3)
-        summary = _beside(summary, lines, context.measure)
-    elif count > 2:
-        listing = _listing(selection, incident, context)
+    listing = _listing(selection, incident, context) if has_list and len(report.incidents) > 2 else []
     timeline = [row for entry in incident.timeline for row in _entry(entry, incident, report.node_names, context)]
     head = narrow.text(lead, style="strong") if lead else []
     page = sections(head, summary, listing, [Row(timeline_heading(incident, context.width)), *timeline])
@@ -102,7 +112,7 @@ def _statements(label: str, sentences: Sequence[text.Sentence], context: RenderC
     """Return one item for each sentence, so that each leads to its own log lines."""
     rows = []
     for number, sentence in enumerate(sentences):
-        first = StyledLine(("" if number else label, "strong")).pad(_LABEL_WIDTH)
+        first = faint("" if number else label).pad(_LABEL_WIDTH)
         rows += item(sentence, context.text(sentence.text, first=first))
     return rows
 
@@ -131,13 +141,15 @@ def _incident_lines(
     return lines
 
 
-def _beside(left: Sequence[Row], right: Sequence[StyledLine], width: int) -> list[Row]:
-    rows = [*left, *[Row(StyledLine())] * (len(right) - len(left))]
-    lines = [*right, *[StyledLine()] * (len(left) - len(right))]
-    return [
-        Row(StyledLine(row.line.pad(width), " ", ("│", "rule"), " ", line), row.about, width)
-        for row, line in zip(rows, lines, strict=True)
-    ]
+def render_incident_list(selection: Selection, context: RenderContext) -> list[Row]:
+    """Return an item for each incident, the latest first, for a narrow panel."""
+    incidents = selection.report.incidents
+    rows = []
+    for incident, headline in reversed(list(zip(incidents, row_headlines(selection, incidents), strict=True))):
+        first = mark("failed" if selection.is_lasting(incident) else "info")
+        date = Row(StyledLine(first, faint(format_datetime(incident.start))))
+        rows += item(incident, [date], cut_rows(context.text(headline, first="  "), _HEADLINE_ROWS, context))
+    return rows
 
 
 def _entry(entry: TimelineEntry, incident: Incident, names: Mapping[int, str], context: RenderContext) -> list[Row]:

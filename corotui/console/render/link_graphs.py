@@ -82,10 +82,10 @@ def _graph(values: Sequence[float | None], scale: int, row: int, height: int) ->
 def _latency_lines(number: int, samples: Sequence[LinkPeak | None], height: int) -> list[StyledLine]:
     values = [None if sample is None or sample.latency is None else sample.latency / 1000 for sample in samples]
     scale = _scale(values, _LATENCY_SCALES)
+    now = "unknown" if values[-1] is None else format_latency(values[-1])
     lines = []
     for row in reversed(range(height)):
         label = StyledLine((f"link {number}", "strong"), faint(" latency")) if row == 0 else StyledLine()
-        now = "unknown" if values[-1] is None else format_latency(values[-1])
         numbers = _values(now if row == 0 else "", f"{scale} ms" if row == height - 1 else "")
         lines.append(StyledLine(label.pad(_LABEL), _graph(values, scale, row, height), numbers))
     return lines
@@ -96,9 +96,12 @@ def _loss_line(samples: Sequence[LinkPeak | None]) -> StyledLine:
     scale = _scale(values, _LOSS_SCALES)
     cells: list[Piece] = []
     for value in values:
-        # Any loss is higher than none, and has its own color.
-        share = 0.25 + 0.75 * value / scale if value else 0.0
-        cells.append(("·", "rule") if value is None else (bar_cell(share, 0, 1), "broken" if value else "context"))
+        if value is None:
+            cells.append(("·", "rule"))
+        elif value:  # any loss must look higher than none
+            cells.append((bar_cell(0.25 + 0.75 * value / scale, 0, 1), "broken"))
+        else:
+            cells.append((bar_cell(0, 0, 1), "context"))
     now = "unknown" if values[-1] is None else f"{values[-1]} %"
     numbers = _values(now, f"{scale} %", "broken" if values[-1] else "")
     return StyledLine(faint("       loss").pad(_LABEL), line_of(cells), numbers)

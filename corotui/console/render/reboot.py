@@ -90,6 +90,17 @@ def describe_reboot(reboot: RebootStatus) -> str:
 # Progress
 
 
+def finished_share(reboot: RebootStatus) -> float:
+    """Return the share of all nodes' steps that have ended."""
+    ended = 0
+    for node in reboot.nodes:
+        if node.is_finished:
+            ended += len(reboot.steps)
+        elif node.name == reboot.node and reboot.step in reboot.steps:
+            ended += reboot.steps.index(reboot.step)
+    return ended / max(1, len(reboot.nodes) * len(reboot.steps))
+
+
 def render_reboot(reboot: RebootStatus, context: RenderContext) -> list[Row]:
     """Return a row for each node in the order of the plan. The current node shows its steps."""
     finished = [node for node in reboot.nodes if node.is_finished and node.name != reboot.node]

@@ -27,14 +27,18 @@ def render_votes(shape: RingShape, width: int) -> list[StyledLine]:
     label = faint("votes").pad(LABEL)
     votes = shape.votes
     if votes is None:
-        has_answer = shape.partitions[0].standing is not SideStanding.OUTSIDE
-        text = "Not counted." if has_answer else "None, because corosync is stopped."
-        return [StyledLine(label, faint(text if has_answer or shape.is_quorum_known else "Unknown."))]
+        return [StyledLine(label, faint(_why_no_votes(shape)))]
     count = StyledLine(label, _meter(votes, shape), f"  {votes.present} of {votes.expected}, {votes.needed} needed.")
     margin = _render_margin(votes, shape)
     if count.width + 1 + margin.width <= width:
         return [StyledLine(count, " ", margin)]
     return [count, StyledLine(" " * LABEL, margin)]
+
+
+def _why_no_votes(shape: RingShape) -> str:
+    if shape.partitions[0].standing is not SideStanding.OUTSIDE:
+        return "Not counted."
+    return "None, because corosync is stopped." if shape.is_quorum_known else "Unknown."
 
 
 def _meter(votes: VoteMeter, shape: RingShape) -> StyledLine:
@@ -54,8 +58,10 @@ def _render_margin(votes: VoteMeter, shape: RingShape) -> StyledLine:
         return StyledLine(("The other nodes may have quorum.", "needs"))
     if not quorate:
         return StyledLine(("No side has quorum." if shape.is_split else "No quorum.", "broken"))
-    if votes.may_fail is None or len(shape.nodes) == 1:
-        return StyledLine("Quorum is kept." if votes.may_fail is None else "")
+    if votes.may_fail is None:
+        return StyledLine("Quorum is kept.")
+    if len(shape.nodes) == 1:
+        return EMPTY_LINE
     if votes.may_fail == 0:
         return StyledLine(("The next loss can end quorum.", "needs"))
     return StyledLine(f"{format_count(votes.may_fail, 'node')} may fail.")
@@ -95,7 +101,7 @@ def render_notes(shape: RingShape, overlay: Overlay, *, names_nodes: bool) -> li
         noun = "Link" if len(numbers) == 1 else "Links"
         notes.append(StyledLine(mark(glyph), (f"{noun} {format_list(numbers)}: ", "strong"), text))
     notes.append(_device_note(shape, labels, is_drawn=names_nodes))
-    return [StyledLine(" " * LABEL, note) for note in notes if note.width]
+    return [note for note in notes if note.width]
 
 
 def _node_notes(shape: RingShape, overlay: Overlay, labels: dict[str, str]) -> Iterator[StyledLine]:
@@ -115,8 +121,7 @@ def _link_notes(link: LinkShape, labels: dict[str, str]) -> Iterator[tuple[str, 
     if link.is_down:
         yield "failed", "down between all nodes"
     if link.cut_off:
-        verb = "is" if len(link.cut_off) == 1 else "are"
-        yield "failed", f"{name_ranges([labels[name] for name in link.cut_off])} {verb} cut off"
+        yield "failed", f"down for {name_ranges([labels[name] for name in link.cut_off])}"
     paths = []
     for path in link.paths:
         source = labels[path.source]
