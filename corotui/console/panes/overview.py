@@ -67,6 +67,8 @@ class OverviewPane(ClusterPane):
         """The widget that has the cursor, also while the log or a dialog has the focus."""
         self._event_inputs: object = None
         self._ring_width = 0
+        self._problem: LogFocus | None = None
+        """The logs and the node of the card's problem."""
         for widget in (self._services, self._bottom):
             widget.display = False
         self.row_list.opens_on_double_click = True
@@ -181,6 +183,7 @@ class OverviewPane(ClusterPane):
         self.ring.styles.width = width
         self.ring.set_height(height)
         self.ring.clear()
+        self._problem = None
         self.ring.show_title(self.render_title(text, self.context_for(width)))
 
     def _arrange(self, ring: Ring, overview: Overview) -> None:
@@ -192,6 +195,7 @@ class OverviewPane(ClusterPane):
         is_wide = width >= WIDE
         ring_width = max(width * 2 // 5, self.ring.natural_width(width - _MIN_BESIDE)) if is_wide else width
         self.card.read(ring, overview, context, height // 2, is_planned=is_planned)
+        self._problem = self._problem_focus(ring, overview)
         beside = self.context_for(width - ring_width if is_wide else width)
         self._services.read(ring, overview, beside, explained=self._explained_resource, is_planned=is_planned)
         has_timeline = ring.stability is not None and bool(ring.stability.observed) and self.state.reboot is None
@@ -363,16 +367,13 @@ class OverviewPane(ClusterPane):
     def _looking_keys(self) -> Sequence[KeyBinding]:
         """The logs and the shell are those of the problem, unless the cursor is on other trouble or on an event."""
         selected = self.selected
-        own = focus_of_row(self.console, selected)
-        problem = self._problem_focus()
+        problem = self._problem
         if problem is None or (self._has_own_trouble(selected) and not self._is_about_problem(selected, problem)):
-            return looking_keys(self.console, own)
+            return looking_keys(self.console, focus_of_row(self.console, selected))
         return looking_keys(self.console, problem, self._manual_step)
 
-    def _problem_focus(self) -> LogFocus | None:
-        ring = self.state.ring
-        overview = self.console.overview
-        if ring is None or overview is None or not self.card.has_problem:
+    def _problem_focus(self, ring: Ring, overview: Overview) -> LogFocus | None:
+        if not self.card.has_problem:
             return None
         diagnosis = self.state.current_diagnosis
         if diagnosis is not None and diagnosis.problems:

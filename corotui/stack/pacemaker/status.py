@@ -369,7 +369,7 @@ class Pacemaker:
         listed = {name for names in self.problems.values() for name in names}
         return [item.name for item in self.needed_resources if item.state == "running" and item.name not in listed]
 
-    @property
+    @cached_property
     def summary(self) -> str:
         """A short summary, such as "3 of 3 online, 3 resources running". Problems come before running resources."""
         match self.standing:
