@@ -99,6 +99,11 @@ def running_rules(views: Sequence[NodeView], node_count: int) -> QuorumRules:
     )
 
 
+def partition_rules(ring: Ring, views: Sequence[NodeView]) -> QuorumRules:
+    """Return `running_rules` for a partition of a cluster, which can have more members than its directory lists."""
+    return running_rules(views, max(ring.expected_count, len(ring.members)))
+
+
 def members_without_device(views: Sequence[NodeView]) -> frozenset[str]:
     """Return the members that lack the quorum device's vote. For a member without a view, its peers report that."""
     if all(view.device is None for view in views):
@@ -118,7 +123,7 @@ def members_without_device(views: Sequence[NodeView]) -> frozenset[str]:
 def critical_members(ring: Ring) -> list[str]:
     """Return the members whose failure alone would make the cluster lose quorum."""
     views = [view for view in ring.nodes if view.name in ring.members and view.is_responding]
-    rules = running_rules(views, max(ring.expected_count, len(ring.members)))
+    rules = partition_rules(ring, views)
     return [name for name in ring.members if not predict_quorum(rules, set(ring.members) - {name}).is_quorate]
 
 
@@ -195,7 +200,7 @@ def forecast_stop(current: Ring, nodes: Sequence[str], joining: Sequence[str] = 
     responding = [view for view in remaining if view.is_responding and view.quorate]
     if not responding:
         return StopForecast(False, reason="no remaining node responds with quorum")
-    rules = running_rules(responding, max(current.expected_count, len(current.members)))
+    rules = partition_rules(current, responding)
     totals = [view.total_votes for view in responding if view.total_votes is not None]
     if rules.needed is None or not totals:
         return StopForecast(True, reason="this cluster does not use votes")

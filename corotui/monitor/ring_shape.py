@@ -9,7 +9,7 @@ from enum import Enum, auto
 from corotui.classes import dataclass
 from corotui.monitor.model import NodeView, Ring, responding_views
 from corotui.monitor.overview.nodes import NodeCondition, OverviewNode, overview_nodes
-from corotui.monitor.quorum import QuorumRules, members_without_device, running_rules, tolerated_failures
+from corotui.monitor.quorum import members_without_device, partition_rules, tolerated_failures
 
 
 class SideStanding(Enum):
@@ -168,15 +168,11 @@ def _partition(
 
 
 def _votes(ring: Ring, partition: RingSide, views: Sequence[NodeView]) -> VoteMeter | None:
-    rules = _rules(ring, views)
+    rules = partition_rules(ring, views)
     if partition.votes is None or rules.needed is None or rules.expected is None:
         return None
     may_fail = tolerated_failures(rules, partition.names) if partition.standing is SideStanding.QUORATE else None
     return VoteMeter(partition.votes, max(rules.expected, partition.votes), rules.needed, may_fail)
-
-
-def _rules(ring: Ring, views: Sequence[NodeView]) -> QuorumRules:
-    return running_rules(views, max(ring.expected_count, len(ring.members)))
 
 
 def _device(views: Sequence[NodeView], first: Sequence[NodeView]) -> DeviceShape | None:
