@@ -3,7 +3,7 @@
 `redact` removes what it recognizes as a secret. That cannot work for an application's log, in which any word can be a
 password, a name or a card number. So this module keeps only what is known to be harmless, and replaces the rest by "…":
 
-- the cluster's own names and addresses;
+- the cluster's own names and addresses, and the subnets that contain them;
 - the technical words of `plain_words.txt`;
 - times, process IDs, error codes, quantities with a unit, and numbers of up to three digits.
 
@@ -17,7 +17,9 @@ import errno
 import re
 import signal
 from collections.abc import Iterable
+from contextlib import suppress
 from functools import cache
+from ipaddress import ip_address, ip_network
 from pathlib import Path
 from typing import Final
 
@@ -57,7 +59,7 @@ _HARMLESS = (
 _WORD_CHARACTER = r"[^\s/:,;()\[\]{}<>=|\"'`\\?…“”‘’«»]"
 _PIECE = regex(
     rf"(?P<harmless>{_HARMLESS})"
-    rf"|(?P<address>{_IPV4}|{_IPV6_OR_MAC})(?P<port>\]?:\d{{1,5}}\b)?"
+    rf"|(?P<address>{_IPV4}|{_IPV6_OR_MAC})(?:(?P<port>\]?:\d{{1,5}}\b)|(?=(?P<prefix>/\d{{1,3}}\b)))?"
     r"|(?P<query>\?[^\s\"']+)"
     r"|(?P<digits>(?<![\w.-])\+?\(?\d{2,}(?:\)?[ /]\(?\d{2,}){2,}(?![\w:.-]))"  # a long number, written in groups
     rf"|(?P<word>{_WORD_CHARACTER}+(?:(?<=\w)'(?=\w){_WORD_CHARACTER}+)*)"
@@ -150,6 +152,8 @@ class TextMask:
         value = text.strip()
         if not value or value in self._names or value in _SWITCHES or value == REDACTED:
             return text
+        if self._is_own_subnet(value):
+            return text
         if _SYSTEM_PATH.fullmatch(value):
             return self._words(text)
         # Programs quote the errors of others, and so does corotui.
@@ -162,7 +166,8 @@ class TextMask:
             if piece["harmless"] or (piece["digits"] and keeps_figures):
                 return piece[0]
             if piece["address"]:
-                return piece[0] if piece["address"] in self._names else MASK
+                is_own = piece["address"] in self._names or self._is_own_subnet(piece[0] + (piece["prefix"] or ""))
+                return piece[0] if is_own else MASK
             if piece["query"]:
                 return f"?{MASK}"
             if piece["digits"]:
@@ -174,6 +179,20 @@ class TextMask:
             return f"{MASK}." if edges[3].endswith(".") else MASK
 
         return _PIECE.sub(masked, text)
+
+    def _is_own_subnet(self, text: str) -> bool:
+        """True for a subnet that contains an own address. It shows no more than the first bits of that address."""
+        if "/" not in text:
+            return False
+        try:
+            subnet = ip_network(text)
+        except ValueError:  # also for a host with its prefix length, such as 10.0.0.9/24
+            return False
+        for name in filter(ADDRESS.fullmatch, self._names):
+            with suppress(ValueError):  # a MAC address
+                if ip_address(name) in subnet:
+                    return True
+        return False
 
     def _is_harmless(self, word: str, *, keeps_figures: bool) -> bool:
         if word in self._names or _ERROR_CLASS.fullmatch(word):

@@ -30,6 +30,19 @@ def test_own_names_addresses_and_error_codes_are_kept(text: str) -> None:
     assert TextMask(["birch", "orders-db", "10.0.0.7"]).text(text) == text
 
 
+@pytest.mark.parametrize(
+    "text",
+    ["blackhole 10.0.0.0/24", "no route to 10.0.0.0/8.", 'address "10.0.0.0/24"', "drop fd00:1::/64", "0.0.0.0/0"],
+)
+def test_subnet_of_an_own_address_is_kept(text: str) -> None:
+    assert TextMask(["10.0.0.7", "fd00:1::7"]).text(text) == text
+
+
+@pytest.mark.parametrize("subnet", ["10.0.1.0/24", "10.0.0.9/24", "10.0.0.0/30", "10.0.0.0/99", "fd00:2::/64"])
+def test_other_subnet_or_host_is_a_value(subnet: str) -> None:
+    assert TextMask(["10.0.0.7", "fd00:1::7"]).text(f"drop {subnet}") == f"drop {MASK}/{subnet.partition('/')[2]}"
+
+
 def test_names_and_addresses_of_another_cluster_are_values() -> None:
     assert TextMask(["cedar"]).text("no route to birch at 10.0.0.7") == f"no route to {MASK} at {MASK}"
 

@@ -1,6 +1,7 @@
 """What the history stores and hooks receive of other programs' text."""
 
 import json
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -10,6 +11,7 @@ from corotui.monitor.events.hooks import message
 from corotui.monitor.events.kinds import EventFields, EventKind
 from corotui.monitor.history.store import Gap, HistoryEntry, RingHistory, Watched
 from corotui.monitor.model import RingEvent
+from tests.support.ring_logs import RING
 
 ERROR = "card 4111111111111111 of vogelsang was rejected by birch"
 MASKED = "… of … was rejected by birch"
@@ -45,3 +47,11 @@ def test_history_stores_errors_without_their_values(way: str, tmp_path: Path) ->
             history.revise(0.0, lambda _: EVENTS)
         assert next(history.events(0.0, 9.0)).fields.error == MASKED
     assert not any(b"vogelsang" in path.read_bytes() for path in directory.state_dir.iterdir())
+
+
+def test_stored_cause_keeps_the_subnet_of_a_link(tmp_path: Path) -> None:
+    view = replace(RING.nodes[0], settings={"nodelist.node.0.ring1_addr": "10.1.0.11"})
+    event = RingEvent(6.0, EventKind.DIAGNOSED, fields=EventFields(evidence="blackhole 10.1.0.0/24"))
+    with RingHistory(Directory.create(tmp_path / "db", "db")) as history:
+        history.write(HistoryEntry(Watched(0.0, 9.0), events=(event,), ring=replace(RING, nodes=(view,))))
+        assert next(history.events(0.0, 9.0)).fields.evidence == "blackhole 10.1.0.0/24"
