@@ -40,6 +40,10 @@ class Present:
     """The most urgent first."""
     is_complete: bool = True
     """False if the state of the services is unknown."""
+    is_troubled: bool = False
+    """True if the cluster is degraded or worse, even if only by a setting such as a standby."""
+    vacated: frozenset[str] = frozenset()
+    """The nodes in standby, by `comparable_name`."""
 
 
 def incident_of(problem: PresentProblem, incidents: Sequence[Incident]) -> Incident | None:

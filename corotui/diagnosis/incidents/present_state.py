@@ -28,13 +28,17 @@ def present_of(ring: Ring | None, now: float, incidents: Sequence[Incident] = ()
         return None
     problems = tuple(_problem(problem, ring, now) for problem in verdict.failures)
     is_complete = not verdict.has(HealthKind.UNKNOWN, HealthKind.NOT_READ)
+    is_troubled = verdict.has_fault or any(item.kind.state is HealthState.DEGRADED for item in verdict.problems)
+    vacated = frozenset(comparable_name(item.node) for item in verdict.problems if item.kind is HealthKind.NODE_STANDBY)
+    state = verdict.state
+    summary = verdict.summary
     # Without the stability, the verdict cannot see a loop between two of its rounds.
     if ring.stability is None and not verdict.has_fault and any(is_recurring(item, now) for item in incidents):
-        summary = verdict.summary if problems else _BETWEEN_ROUNDS
-        return Present(now, HealthState.UNKNOWN.value, summary, problems, is_complete)
-    # `status` calls a cluster healthy only if its last hour was stable too.
-    summary = NO_FAILURE if not verdict.troubles and ring.stability is None else verdict.summary
-    return Present(now, verdict.state.value, summary, problems, is_complete)
+        state = HealthState.UNKNOWN
+        summary = summary if problems else _BETWEEN_ROUNDS
+    elif ring.stability is None and not verdict.troubles:
+        summary = NO_FAILURE  # `status` calls a cluster healthy only if its last hour was stable too
+    return Present(now, state.value, summary, problems, is_complete, is_troubled, vacated)
 
 
 def _problem(problem: HealthProblem, ring: Ring, now: float) -> PresentProblem:

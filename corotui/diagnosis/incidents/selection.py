@@ -2,6 +2,7 @@
 
 1. A number or a time names its incident.
 2. Otherwise it is the incident of the most urgent present problem. The logs alone show only an open outage.
+   Without a failure since, the move off a node that is still in standby counts too.
 3. Otherwise it is the most severe incident of a requested period, or of the last day of saved logs.
 4. Otherwise it is the latest incident, because that is what has paged the operator.
 """
@@ -14,6 +15,7 @@ from typing import Final
 
 from corotui.classes import dataclass
 from corotui.cluster.extent import belongs_to, lasting, moment
+from corotui.cluster.short_names import comparable_name
 from corotui.diagnosis.incidents.evidence import DamageKind
 from corotui.diagnosis.incidents.model import DowntimeEnding, Incident, IncidentKind, IncidentReport, TriggerKind
 from corotui.diagnosis.incidents.present import Present, PresentProblem, incident_of, is_recurring, last_onset, onsets
@@ -80,6 +82,14 @@ class Selection:
         """The incident with which a short answer begins."""
         return self.incident if self.unexplained is None else None
 
+    @property
+    def is_unrelated(self) -> bool:
+        """True if something is wrong now, and nothing shows that the explained incident has led to that."""
+        incident = self.explained
+        if incident is None or self.present is None or not self.present.is_troubled:
+            return False
+        return not self.is_lasting(incident) and not _has_vacated(incident, self.present)
+
     def is_lasting(self, incident: Incident) -> bool:
         return any(other is incident for other in self.lasting)
 
@@ -94,6 +104,8 @@ def select(report: IncidentReport, question: Question = PLAIN_QUESTION, present:
         return Selection(question, requested, _named(incidents, question), SelectedBy.REQUEST, present, unfinished)
     candidates = _begun_since(incidents, question.since) or incidents
     incident = _present_incident(_among(unfinished, candidates), candidates)
+    if incident is None and question.since is None:
+        incident = _present_move(candidates, present)
     reason = SelectedBy.PRESENT
     if incident is None and question.since is not None:
         incident = gravest(candidates)
@@ -175,6 +187,19 @@ def _present_incident(unfinished: Sequence[Incident], incidents: Sequence[Incide
     return None
 
 
+def _present_move(incidents: Sequence[Incident], present: Present | None) -> Incident | None:
+    """Return the last move off a node that is in standby. Like a stopped node, it does not hide a later failure."""
+    if present is None:
+        return None
+    moves = [item for item in _begun_since(incidents, _last_failure(incidents)) if _has_vacated(item, present)]
+    return max(moves, key=last_onset, default=None)
+
+
+def _has_vacated(incident: Incident, present: Present) -> bool:
+    is_move = incident.kind in (IncidentKind.SERVICE_INTERRUPTED, IncidentKind.PLANNED_INTERRUPTION)
+    return is_move and comparable_name(incident.trigger.node) in present.vacated
+
+
 def _gravest_of_last_day(incidents: Sequence[Incident]) -> Incident | None:
     """People save logs because of an incident, and often only after their repairs."""
     failures = [incident for incident in incidents if severity_of(incident).is_failure] or incidents
@@ -222,7 +247,8 @@ def _unexplained_fault(report: IncidentReport, selection: Selection) -> PresentP
     if selection.present is None or question.since is not None:
         return None
     incident = selection.incident
-    if incident and selection.reason is SelectedBy.PRESENT and not severity_of(incident).is_deliberate:
+    is_origin = incident is not None and selection.reason is SelectedBy.PRESENT and selection.is_lasting(incident)
+    if incident and is_origin and not severity_of(incident).is_deliberate:
         return None
     names = {question.node, *(question.resources or ())} - {None}
     for problem in selection.present.problems:

@@ -8,6 +8,7 @@ from corotui.diagnosis.incidents.selection import SelectedBy, Selection, ended_a
 from corotui.diagnosis.incidents.severity import severity_of
 
 _NO_INCIDENT = "No incident was found for"
+_UNRELATED = "The logs do not link the present state to the incident below."
 _SEE_DOCTOR = "Run `corotui doctor` for the next step."
 
 
@@ -19,22 +20,23 @@ def lead_paragraphs(selection: Selection) -> list[str]:
     standing = ""
     if present is not None and incident is not None:
         standing = _standing_text(selection, incident, present.at)
+    is_set_apart = link is not None or selection.is_unrelated
     paragraphs = []
     if present is not None:
         sentences = [f"Now: {present.summary}."]
         if selection.unexplained is not None:
             sentences.append(f"{_NO_INCIDENT} that.")
-        if standing and link is None:
+        if standing and not is_set_apart:
             sentences.append(standing)
-        if present.problems or selection.lasting:
+        if _needs_doctor(selection):
             sentences.append(_SEE_DOCTOR)
         paragraphs.append(" ".join(sentences))
     if link is not None:
         paragraphs.append(link_sentence(link).text)
-        if incident is not None:
-            paragraphs.append("")
-        if standing:
-            paragraphs.append(standing)
+    if is_set_apart and incident is not None:
+        paragraphs.append("")
+    if is_set_apart and standing:
+        paragraphs.append(standing)
     return paragraphs
 
 
@@ -45,7 +47,12 @@ def console_lead_text(selection: Selection, now: float) -> str:
     if selection.present is None or selection.incident is None:
         return ""
     standing = _standing_text(selection, selection.incident, now)
-    return f"{standing} {_SEE_DOCTOR}" if selection.present.problems or selection.lasting else standing
+    return f"{standing} {_SEE_DOCTOR}" if _needs_doctor(selection) else standing
+
+
+def _needs_doctor(selection: Selection) -> bool:
+    present = selection.present
+    return present is not None and bool(present.problems or present.is_troubled or selection.lasting)
 
 
 def saved_lead_text(selection: Selection) -> str:
@@ -58,6 +65,11 @@ def saved_lead_text(selection: Selection) -> str:
 
 
 def _standing_text(selection: Selection, incident: Incident, now: float) -> str:
+    course = _course_text(selection, incident, now)
+    return f"{_UNRELATED} {course}" if selection.is_unrelated else course
+
+
+def _course_text(selection: Selection, incident: Incident, now: float) -> str:
     if is_recurring(incident, now):
         return f"This fault keeps recurring, last {format_age(now - last_onset(incident))} ago."
     if selection.is_lasting(incident):

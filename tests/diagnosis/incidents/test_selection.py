@@ -9,6 +9,7 @@ from corotui.diagnosis.incidents.listing import list_incidents
 from corotui.diagnosis.incidents.model import IncidentKind, IncidentReport, Loop
 from corotui.diagnosis.incidents.present_state import NO_FAILURE, present_of
 from corotui.diagnosis.incidents.selection import Question, SelectedBy, Selection, ended_at, select
+from corotui.diagnosis.incidents.selection_text import console_lead_text, lead_paragraphs
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import LinkView, NodeView, Ring
@@ -85,6 +86,35 @@ def test_fault_without_an_incident_is_the_answer_unless_the_question_is_another(
     assert answer(state, *texts).unexplained.kind == kind
     for question in ({"since": START}, {"number": 1}, {"resources": frozenset({"web"})}):
         assert answer(state, *texts, **question).explained is not None
+
+
+def in_standby() -> Ring:
+    nodes = (replace(overviews.NODES[0], standby=True), *overviews.NODES[1:])
+    return overviews.with_services(overviews.POWER, nodes=nodes).ring
+
+
+STANDBY = f"{HOUR - 1} c sudo ann : PWD=/ ; USER=root ; COMMAND=/usr/sbin/pcs node standby a"
+
+
+def test_move_by_a_present_standby_wins_over_an_earlier_failure() -> None:
+    texts = (logs.fenced(0), STANDBY, logs.moved(HOUR, "wiki"))
+    selection = answer(in_standby(), *texts)
+    assert (began(selection), selection.reason, selection.is_unrelated) == (HOUR, SelectedBy.PRESENT, False)
+    assert began(answer(ring(), *texts)) == 0
+
+
+def test_standby_does_not_hide_a_later_failure() -> None:
+    selection = answer(in_standby(), STANDBY, logs.moved(HOUR, "wiki"), logs.fenced(DAY))
+    assert (began(selection), selection.is_unrelated) == (DAY, True)
+
+
+def test_old_incident_is_set_apart_from_a_present_trouble() -> None:
+    selection = answer(in_standby(), logs.fenced(0))
+    now, blank, earlier = lead_paragraphs(selection)
+    assert (now, blank) == ("Now: degraded (node1 is in standby). Run `corotui doctor` for the next step.", "")
+    assert earlier.startswith("The logs do not link the present state to the incident below. This incident ended")
+    assert console_lead_text(selection, NOW).startswith("The logs do not link")
+    assert len(lead_paragraphs(answer(ring(), logs.fenced(0)))) == 1
 
 
 def test_member_without_ssh_is_no_failure() -> None:
