@@ -15,6 +15,7 @@ from math import inf
 
 from corotui.classes import dataclass
 from corotui.cluster.events import Note, ignore_event
+from corotui.cluster.finding import Severity
 from corotui.diagnosis.doctor.validity import loop_refresh
 from corotui.directory.directory import Directory
 from corotui.errors import is_known_error, known_errors
@@ -44,6 +45,8 @@ class UnaskedDiagnosis(Operations):
     _task: asyncio.Task[None] | None = field(default=None, init=False)
     _tried: tuple[Symptoms, float] = field(default=(frozenset(), 0.0), init=False)
     """The symptoms of the last diagnosis that has ended, even with a failure, and when it ended."""
+    _has_hidden_fault: bool = field(default=False, init=False)
+    """True if the last diagnosis without symptoms found an error. The end of another fault does not repair it."""
     _healthy_at: float = field(default=-inf, init=False)
     _seen: "Diagnosis | None" = field(default=None, init=False)
     _announcements: "Announcements | None" = field(default=None, init=False)
@@ -103,7 +106,7 @@ class UnaskedDiagnosis(Operations):
         if symptoms != diagnosed or (diagnosis is not None and diagnosis.is_overtaken(ring)):
             return self._schedule.start_for_change(symptoms, time.monotonic())
         # The doctor sees faults that the monitor does not, so only another diagnosis can tell that they are over.
-        has_fault = bool(symptoms) or (diagnosis is not None and bool(diagnosis.problems))
+        has_fault = bool(symptoms) or self._has_hidden_fault or (diagnosis is not None and bool(diagnosis.problems))
         return has_fault and self._schedule.start_refresh(time.monotonic() - ended_at)
 
     async def _try_diagnosis(self, symptoms: Symptoms) -> None:
@@ -137,6 +140,8 @@ class UnaskedDiagnosis(Operations):
             return []
         self._seen = diagnosis
         self._tried = (diagnosis.symptoms, time.monotonic())
+        if not diagnosis.symptoms:
+            self._has_hidden_fault = any(problem.severity is Severity.ERROR for problem in diagnosis.problems)
         if self._announcements is None:
             self._announcements = Announcements()
         return self._announcements.events_for(diagnosis, ring)

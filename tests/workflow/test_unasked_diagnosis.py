@@ -16,8 +16,10 @@ from corotui.directory.directory import Directory
 from corotui.errors import WorkError
 from corotui.monitor.diagnosis_trigger import symptoms_of
 from corotui.monitor.events.kinds import EventKind
+from corotui.monitor.health import HealthState
 from corotui.monitor.history.store import latest_events
 from corotui.monitor.model import RingEvent
+from corotui.monitor.verdict.decide import cluster_verdict
 from corotui.workflow.workflow import Workflow
 from tests.support.fake_dependencies import use
 from tests.support.open_workflow import opened
@@ -280,3 +282,33 @@ async def test_loop_is_diagnosed_again_when_its_next_round_is_overdue(scene: Sce
         doctor.finding = STOPPED  # another fault of the same node, whose symptoms the loop has had too
         await scene.until(lambda: not scene.workflow.state.diagnosis.has_loop)
         assert [finding.code for finding in scene.workflow.state.diagnosis.problems] == [STOPPED.code]
+
+
+async def test_error_that_only_the_doctor_reads_counts_until_it_is_repaired(scene: Scene) -> None:
+    doctor = SlowDoctor()
+    doctor.finding = Finding(Severity.ERROR, "conf-refused", "corosync would not start on node2.", "node2", basis=SEEN)
+    doctor.may_end.set()
+
+    def shown() -> HealthState:
+        state = scene.workflow.state
+        return cluster_verdict(state.ring, state.diagnosed_findings).state
+
+    async with scene.watching():
+        await scene.several_polls()
+        assert shown() is HealthState.HEALTHY
+        await scene.workflow.doctor.diagnose()
+        await scene.several_polls()
+        assert shown() is scene.workflow.doctor.verdict(scene.workflow.state.doctor).state is HealthState.FAULTY
+        scene.stop_node3()
+        await scene.until(lambda: scene.workflow.state.diagnosis.symptoms)
+        await scene.several_polls()
+        scene.heal()
+        await scene.until(lambda: not symptoms_of(scene.workflow.state.ring))
+        await scene.several_polls()
+        async with asyncio.timeout(10):
+            await scene.until(lambda: shown() is HealthState.FAULTY)
+        doctor.finding = replace(doctor.finding, severity=Severity.INFO)
+        await scene.workflow.doctor.diagnose()
+        calls = len(doctor.calls)
+        await scene.several_polls()
+        assert (shown(), len(doctor.calls)) == (HealthState.HEALTHY, calls)
