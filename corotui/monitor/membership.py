@@ -235,7 +235,7 @@ def partitions(views: Sequence[NodeView]) -> tuple[Partition, ...]:
 
 
 def split_off(ring: Ring) -> list[str]:
-    """Return the nodes that form partitions beside the main one. A node that is alone counts as lost instead."""
+    """Return the nodes that form partitions beside the main one. A node that is alone is only a missing member."""
     parts = () if ring.healthy else partitions(ring.nodes)
     if not parts:
         return []

@@ -1,7 +1,10 @@
 """A fencing or a crash that came first does not make the cluster unstable. The loss that led to a fencing does."""
 
+from dataclasses import replace
+
 import pytest
 
+from corotui.cluster.phrasing import format_minute
 from corotui.monitor.stability.assessment import stability_of
 from corotui.monitor.stability.explanations import KnownEvents
 from corotui.monitor.stability.lines import RingLines, RingSetup
@@ -14,6 +17,8 @@ from corotui.monitor.stability.model import (
     RingPast,
     Stability,
 )
+from corotui.monitor.stability.text import describe_instability
+from corotui.monitor.verdict.decide import cluster_verdict
 from tests.support.ring_logs import LOST, NOW, RING, STARTED, STOPPING, formed, past_of
 from tests.support.stability import node_log
 
@@ -182,3 +187,28 @@ def test_deliberate_restarts_are_no_constant_change_but_a_loop_is(period: int, c
         ]
     past = past_of(node1=others, node2=others, node3=own)
     assert [item.kind for item in past.disturbances].count(DisturbanceKind.REFORMING) == count
+
+
+BY_PACEMAKER = [request(103.7, "pacemaker-controld"), result(95.5, client="pacemaker-controld")]
+AFTER_THE_LOSS = [request(95.0, "pacemaker-controld"), result(94.5, client="pacemaker-controld")]
+
+
+def with_loss(found: Stability, age: float) -> Stability:
+    loss = Disturbance(DisturbanceKind.TOKEN_LOST, NOW - age, 5.0, ("node1",), cause=DisturbanceCause.PAUSE)
+    return replace(found, disturbances=tuple(sorted((loss, *found.disturbances), key=lambda item: item.at)))
+
+
+@pytest.mark.parametrize(("fencer", "losses"), [(BY_PACEMAKER, "1 token loss"), (AFTER_THE_LOSS, "2 token losses")])
+def test_fencing_comes_before_an_older_token_loss(fencer: list[tuple[float, str]], losses: str) -> None:
+    (trouble,) = cluster_verdict(replace(RING, stability=with_loss(stability(*fencer), 900))).troubles
+    fencing = f"node3 was fenced at {format_minute(NOW - 95)}"
+    assert (trouble.sentence, trouble.brief) == (f"unstable: {fencing}; {losses} in the last hour", fencing)
+
+
+def test_token_loss_comes_before_an_older_fencing() -> None:
+    assert describe_instability(with_loss(stability(*BY_PACEMAKER), 20)) == "1 token loss in the last hour"
+
+
+@pytest.mark.parametrize("fencer", [[request(200.0), result(190.0)], [result(94.5, "Error occurred")]])
+def test_loss_without_a_later_successful_fencing_is_only_a_loss(fencer: list[tuple[float, str]]) -> None:
+    assert describe_instability(stability(*fencer)) == "1 token loss in the last hour"

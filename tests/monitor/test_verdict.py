@@ -110,6 +110,17 @@ def test_partition_of_several_nodes_is_a_split(sizes, kinds) -> None:
     assert ("split" in troubles[-1].sentence) == (sizes[1] > 1)
 
 
+@pytest.mark.parametrize(("is_reachable", "sentence"), [(True, "node3 is cut off"), (False, "node3 is lost")])
+def test_node_that_runs_alone_is_cut_off_and_not_lost(is_reachable, sentence) -> None:
+    names = ("node1", "node2", "node3")
+    views = [NodeView(name, True, NOW, running=True, quorate=True, members=names[:2]) for name in names[:2]]
+    alone = NodeView("node3", True, NOW, running=True, members=("node3",))
+    views.append(alone if is_reachable else NodeView("node3", False, NOW))
+    verdict = cluster_verdict(merge_views(views, ExpectedRing(names)))
+    assert [(trouble.kind, trouble.sentence) for trouble in verdict.troubles] == [(HealthKind.MEMBERSHIP, sentence)]
+    assert not verdict.has(HealthKind.PARTITIONED)
+
+
 @pytest.mark.parametrize(("code", "state"), [("conf-refused", HealthState.FAULTY), ("incident", HealthState.HEALTHY)])
 def test_error_of_the_doctor_is_a_fault_unless_it_is_past(code, state) -> None:
     error = Finding(Severity.ERROR, code, "corosync could not start again on node2.", "node2", basis=SEEN)

@@ -18,7 +18,7 @@ class NodeCondition(StrEnum):
     UNCLEAN = "unclean"
     LOST = "lost"
     CUT_OFF = "cut off"
-    """It forms a partition without quorum together with other nodes."""
+    """It runs in a partition without quorum, alone or with other nodes."""
     HUNG = "not responding"
     NO_QUORUM = "no quorum"
     SEPARATE = "separate cluster"
@@ -172,7 +172,9 @@ def _outside_condition(ring: Ring, view: NodeView) -> NodeCondition:
         return NodeCondition.NO_QUORUM if has_own_partition and view.is_quorum_known else NodeCondition.UNKNOWN
     if has_own_partition and view.quorate:
         return NodeCondition.SEPARATE
-    return NodeCondition.CUT_OFF if view.name in split_off(ring) else NodeCondition.LOST
+    if has_own_partition or view.name in split_off(ring):  # its peers can report a node that SSH does not reach
+        return NodeCondition.CUT_OFF
+    return NodeCondition.LOST
 
 
 def _fencing_condition(state: Pacemaker, node: PacemakerNode) -> NodeCondition | None:

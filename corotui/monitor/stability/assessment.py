@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from operator import attrgetter
 
 from corotui.cluster.events import Purpose
+from corotui.cluster.short_names import short_name
 from corotui.monitor.model import Ring
 from corotui.monitor.stability.coverage import logs_links, logs_to_journal, observed_runs, restarts
 from corotui.monitor.stability.disturbances import find_disturbances
@@ -19,6 +20,7 @@ from corotui.monitor.stability.restart_loops import looping_daemon
 from corotui.monitor.stability.ring_log import NodeLog, read_ring_log
 from corotui.monitor.stability.running import ring_setup
 from corotui.ssh.fanout import Shells, on_nodes
+from corotui.stack.logs.kinds import LogKind
 
 
 async def read_ring_logs(shells: Shells, age: float, purpose: Purpose = Purpose.WORK) -> dict[str, NodeLog]:
@@ -68,6 +70,7 @@ def assess(ring: Ring, logs: Mapping[str, NodeLog], past: RingPast, now: float) 
         {node: log.ahead for node, log in logs.items()},
         not logs or any(logs_links(view) for view in ring.nodes if view.name in logs),
         _restart_loops(ring, logs, now),
+        _last_fencings(logs),
     )
 
 
@@ -80,6 +83,16 @@ def _restart_loops(ring: Ring, logs: Mapping[str, NodeLog], now: float) -> Mappi
             if daemon := looping_daemon(log.daemon_events, log.booted_at, known_until):
                 loops[view.name] = daemon
     return frozendict(loops)
+
+
+def _last_fencings(logs: Mapping[str, NodeLog]) -> Mapping[str, float]:
+    times: dict[str, float] = {}
+    for log in logs.values():
+        for event in log.events:
+            if event.kind is LogKind.FENCE_RESULT and event.ok:
+                node = short_name(event.target)
+                times[node] = max(event.at, times.get(node, 0.0))
+    return frozendict(times)
 
 
 def stability_of(ring: Ring, logs: Mapping[str, NodeLog], stored: RingPast, now: float) -> Stability:

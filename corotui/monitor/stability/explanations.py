@@ -13,13 +13,12 @@ from corotui.classes import dataclass
 from corotui.cluster.extent import Extent, belongs_to, lasting, moment, owner_of
 from corotui.cluster.short_names import short_name
 from corotui.monitor.stability.lines import RingLines
-from corotui.monitor.stability.model import Disturbance, DisturbanceCause, DisturbanceKind, KnownCause
+from corotui.monitor.stability.model import LONGEST_FENCING, Disturbance, DisturbanceCause, DisturbanceKind, KnownCause
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
 
 _SLACK = 2.0  # seconds by which the nodes' clocks and timers differ
 _OPERATORS_TOOL = "stonith_admin"  # `pcs stonith fence` runs it too
-_LONGEST_FENCING = 300.0  # seconds from a request until its result, with a delay and a slow device
 _TEST_FAULT = 30.0  # seconds that a failover test may need from its log line to its fault
 _TEST_LINK = 120.0  # seconds for which a failover test may keep a link down
 _TESTS_OF_NODES = ("fence", "isolate", "kill-corosync")
@@ -131,7 +130,7 @@ def _fencings(lines: RingLines, losses: Sequence[Disturbance]) -> Iterator[_Know
     # Only the requesting node logs a request. If that was the target, the reset may have destroyed the line.
     for result in lines.find(LogKind.FENCE_DEVICE_RESULT):
         if result.ok and short_name(result.target) in members and not _requests_before(lines, result):
-            earliest = result.at - _LONGEST_FENCING
+            earliest = result.at - LONGEST_FENCING
             # A fencing that a loss has caused is requested after the new membership.
             memberships = lines.find(LogKind.MEMBERSHIP, earliest, result.at, result.node)
             since = memberships[-1].at if memberships else earliest
@@ -150,12 +149,12 @@ def _executable_at(lines: RingLines, request: LogEvent, losses: Sequence[Disturb
 
 
 def _end_of_request(lines: RingLines, request: LogEvent) -> float:
-    for result in lines.find(LogKind.FENCE_RESULT, request.at, request.at + _LONGEST_FENCING):
+    for result in lines.find(LogKind.FENCE_RESULT, request.at, request.at + LONGEST_FENCING):
         if result.target == request.target and result.ok:
             return _end_of_reset(lines, result)
         if (result.target, result.client) == (request.target, request.client):
             return result.at
-    return request.at + _LONGEST_FENCING
+    return request.at + LONGEST_FENCING
 
 
 def _end_of_reset(lines: RingLines, result: LogEvent) -> float:
@@ -169,7 +168,7 @@ def _end_of_reset(lines: RingLines, result: LogEvent) -> float:
 
 def _requests_before(lines: RingLines, event: LogEvent) -> list[LogEvent]:
     """Return the requests to fence the target of a line that had not succeeded before that line."""
-    since = event.at - _LONGEST_FENCING
+    since = event.at - LONGEST_FENCING
     for result in lines.find(LogKind.FENCE_RESULT, since, event.at - _SLACK):
         if result.ok and result.target == event.target:
             since = result.at

@@ -2,13 +2,14 @@
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from dataclasses import field
+from dataclasses import field, replace
 from enum import StrEnum
 from math import inf
 from typing import Final
 
 from corotui.classes import dataclass
 from corotui.cluster.extent import Extent, lasting
+from corotui.cluster.short_names import short_name
 from corotui.monitor.json_form import TRANSIENT
 from corotui.monitor.stability.recurrence import is_overdue
 
@@ -17,6 +18,8 @@ RECENT: Final = 3600.0
 WEEK: Final = 7 * 86400.0
 MANY_FAILURES: Final = 3
 """The number of failures in an hour that shows a recurring fault."""
+LONGEST_FENCING: Final = 300.0
+"""The seconds from a request until its result, with a delay and a slow device."""
 _LOOP = 60.0  # seconds within which that many departures of one node are a loop
 USUAL_TIMEOUT: Final = 3.0
 """The default token timeout since corosync 3.1, in seconds. Earlier releases do not log theirs."""
@@ -324,6 +327,8 @@ class Stability:
     """False if no node logs the failures of its links."""
     restart_loops: Mapping[str, str] = field(default=frozendict(), metadata=TRANSIENT)
     """For each node on which corosync or Pacemaker keeps ending, the name of that daemon."""
+    fenced_at: Mapping[str, float] = field(default=frozendict(), metadata=TRANSIENT)
+    """The time of each node's last successful fencing, by its short name."""
 
     def unplanned(self, *kinds: DisturbanceKind) -> list[Disturbance]:
         """Return the disturbances of these kinds that were not planned."""
@@ -343,6 +348,25 @@ class Stability:
             if item.explained_by is explanation and not is_repeated:
                 departures.append(item)
         return departures
+
+    @property
+    def last_departure(self) -> Disturbance | None:
+        """The last unplanned fencing or crash. Unlike `departures`, it can be a loss that has led to a fencing."""
+        found = [*self.departures(KnownCause.CRASH), *self.departures(KnownCause.FENCING)]
+        for item in self.unexplained(DisturbanceKind.ABSENCE, DisturbanceKind.TOKEN_LOST):
+            fenced_at = self.fenced_at.get(short_name(item.node or ""), inf)
+            if 0 <= fenced_at - item.at <= LONGEST_FENCING:
+                found.append(replace(item, at=fenced_at, explained_by=KnownCause.FENCING))
+        return max(found, key=lambda item: item.at, default=None)
+
+    @property
+    def is_departure_last(self) -> bool:
+        """True if no other sign of instability is newer than the last fencing or crash."""
+        departure = self.last_departure
+        if departure is None:
+            return False
+        signs = [*self.unexplained(*_SEVERE), *(item for link in self.flapping for item in link.failures)]
+        return all(item.at <= departure.at for item in signs)
 
     def departure_times(self, node: str) -> list[float]:
         """Return when a node left, for any reason. A daemon that is back within the timeout costs only the token."""

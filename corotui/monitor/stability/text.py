@@ -54,12 +54,28 @@ def count_losses(number: int) -> str:
 
 
 def describe_instability(stability: Stability) -> str:
-    """Return a phrase such as "2 token losses in the last hour", about the worst sign of an unstable ring."""
+    """Return a phrase such as "2 token losses in the last hour". What goes on comes first, then what happened last."""
     for node in stability.leaving:
         return f"{node} keeps leaving the cluster"
     for link in stability.flapping:
         if link.is_ongoing:  # it takes the place of "paths down"
             return f"{describe_links(link)} keeps failing"
+    if departure := describe_leading_departure(stability):
+        return f"{departure}; {_describe_worst_sign(stability)}"
+    return _describe_worst_sign(stability)
+
+
+def describe_leading_departure(stability: Stability) -> str:
+    """Return a clause about the fencing or crash that is the latest news of an unstable ring, or "" without one."""
+    departure = stability.last_departure
+    if departure is None or not stability.is_departure_last:
+        return ""
+    if departure.explained_by is KnownCause.CRASH and departure.node in stability.crashing:
+        return ""  # the number of its crashes says more
+    return _describe_departure(departure)
+
+
+def _describe_worst_sign(stability: Stability) -> str:
     for node, count in stability.crashing.items():
         return f"corosync crashed {count} times on {node} in the last hour"
     for item in stability.unplanned(DisturbanceKind.ALL_DOWN):
@@ -114,14 +130,15 @@ def describe_counts(stability: Stability) -> str:
 
 def describe_last_departure(stability: Stability) -> str:
     """Return a sentence about the hour's last unplanned fencing or crash of corosync, or "" if there was none."""
-    departures = [*stability.departures(KnownCause.CRASH), *stability.departures(KnownCause.FENCING)]
-    if not departures:
-        return ""
-    last = max(departures, key=lambda item: item.at)
+    last = stability.last_departure
+    return "" if last is None else f"{_describe_departure(last)}."
+
+
+def _describe_departure(last: Disturbance) -> str:
     minute = format_minute(last.at)  # the ring has noticed it some seconds later
     if last.explained_by is KnownCause.CRASH:
-        return f"corosync crashed on {_nodes_of([last])} at {minute}."
-    return f"{_nodes_of([last])} was fenced at {minute}."
+        return f"corosync crashed on {_nodes_of([last])} at {minute}"
+    return f"{_nodes_of([last])} was fenced at {minute}"
 
 
 def _requested_stops(stability: Stability) -> list[Disturbance]:

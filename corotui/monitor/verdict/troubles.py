@@ -5,9 +5,11 @@ from collections.abc import Iterator, Sequence
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.phrasing import format_count
 from corotui.monitor.health import HealthKind, HealthProblem, first_finding, flapping_now, has_recurring_fault
+from corotui.monitor.membership import split_off
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.grid import GridRow, InstanceState, RowKind, troubled_rows
 from corotui.monitor.overview.nodes import NodeCondition, OverviewNode
+from corotui.monitor.stability.text import describe_leading_departure
 from corotui.monitor.verdict.model import CLUSTER, Trouble
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.status import PacemakerStatus
@@ -88,6 +90,8 @@ def _general_trouble(ring: Ring, problem: HealthProblem) -> Trouble:
     if kind is HealthKind.UNSTABLE:
         about = problem.node or _unstable_part(ring)
         short_text = f"{'corosync' if about == CLUSTER else about} is unstable"
+        if about == CLUSTER and ring.stability is not None:
+            short_text = describe_leading_departure(ring.stability) or short_text
         return Trouble(kind, text=problem.text, about=about, short_text=short_text)
     return Trouble(kind, text=problem.text, about=problem.node or CLUSTER)
 
@@ -140,13 +144,16 @@ def _loop_troubles(problems: Sequence[HealthProblem]) -> Iterator[Trouble]:
 
 
 def _node_troubles(ring: Ring, nodes: Sequence[OverviewNode]) -> Iterator[Trouble]:
-    explained = [NodeCondition.NO_QUORUM, NodeCondition.SEPARATE, NodeCondition.CUT_OFF]  # by a split or the quorum
+    explained = [NodeCondition.NO_QUORUM, NodeCondition.SEPARATE]  # by a split or the quorum
+    in_split = split_off(ring)
     if ring.pacemaker is not None and ring.pacemaker.standing is PacemakerStatus.STOPPED:
         explained.append(NodeCondition.NO_PACEMAKER)
     if ring.pacemaker is not None and ring.pacemaker.maintenance:
         explained.append(NodeCondition.MAINTENANCE)
     for condition in NodeCondition:
         names = tuple(node.name for node in nodes if node.condition is condition)
+        if condition is NodeCondition.CUT_OFF:  # the sentence about the split lists the others
+            names = tuple(name for name in names if name not in in_split)
         if names and condition.severity is not Severity.OK and condition not in explained:
             kind = HealthKind.MEMBERSHIP if condition.severity is Severity.ERROR else HealthKind.NODE_OFFLINE
             yield Trouble(kind, names, condition)
