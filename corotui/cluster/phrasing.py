@@ -1,8 +1,8 @@
 """Formatting of counts, lists and times for messages: "3 nodes", "a, b and c", "1.2 s", "07:12:03"."""
 
 import time
-from collections.abc import Mapping, Sequence
-from typing import Final
+from collections.abc import Mapping, Sequence, Sized
+from typing import Final, Literal
 
 from corotui.cluster.redaction import SECRET_CONTEXT, redact
 
@@ -10,6 +10,7 @@ MAX_NAMES = 8
 """The names that a sentence lists. Further names are only counted."""
 FEW_NAMES = 4
 """The same limit for a title, a progress line or one clause among several."""
+_PLURAL_VERBS = {"is": "are", "was": "were", "has": "have"}
 
 
 def format_count(number: int, noun: str) -> str:
@@ -24,6 +25,11 @@ def format_list(items: Sequence[str], *, most: int | None = None) -> str:
     if len(items) < 2:
         return "".join(items)
     return f"{', '.join(items[:-1])} and {items[-1]}"
+
+
+def conjugate(verb: Literal["is", "was", "has"], subjects: Sized) -> str:
+    """Return the form of a verb for its subjects: "is" for one, otherwise "are"."""
+    return verb if len(subjects) == 1 else _PLURAL_VERBS[verb]
 
 
 def format_by_node(texts: Mapping[str, str]) -> list[str]:

@@ -2,12 +2,17 @@
 
 import pytest
 
-from corotui.cluster.phrasing import excerpt, format_count, format_latency, format_list, format_node_names
+from corotui.cluster.phrasing import conjugate, excerpt, format_count, format_latency, format_list, format_node_names
 
 
 @pytest.mark.parametrize(("number", "text"), [(0, "0 nodes"), (1, "1 node"), (2, "2 nodes")])
 def test_count_uses_singular_or_plural_noun(number: int, text: str) -> None:
     assert format_count(number, "node") == text
+
+
+def test_verb_agrees_with_its_subjects() -> None:
+    assert [conjugate(verb, ["a"]) for verb in ("is", "was", "has")] == ["is", "was", "has"]
+    assert [conjugate(verb, ["a", "b"]) for verb in ("is", "was", "has")] == ["are", "were", "have"]
 
 
 @pytest.mark.parametrize(

@@ -7,7 +7,7 @@ from corotui.changes.actions.names import named_node, named_resources
 from corotui.changes.actions.requests import CleanupRequest, MaintenanceRequest, StandbyRequest
 from corotui.changes.actions.target import interrupted_setback
 from corotui.cluster.commands import command
-from corotui.cluster.phrasing import MAX_NAMES, format_list
+from corotui.cluster.phrasing import MAX_NAMES, conjugate, format_list
 from corotui.engine.approve.refusal import Override, Refusal
 from corotui.engine.predict.sample import Sample
 from corotui.stack.pacemaker.fencing import fenceable_newcomers
@@ -194,5 +194,4 @@ def _switching(nodes: Sequence[str], switch: str, sample: Sample, *, is_on: bool
 
 
 def _are(nodes: Sequence[str]) -> str:
-    verb = "is" if len(nodes) == 1 else "are"
-    return f"{format_list(nodes, most=MAX_NAMES)} {verb}"
+    return f"{format_list(nodes, most=MAX_NAMES)} {conjugate('is', nodes)}"

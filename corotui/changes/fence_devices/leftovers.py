@@ -3,7 +3,7 @@
 from contextlib import suppress
 
 from corotui.changes.fence_devices.record import FencingRecord
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import conjugate, format_list
 from corotui.engine.nodes.fence_secrets import SECRET_DIRECTORY, read_secret_scripts, used_secret_paths
 from corotui.errors import CorotuiError
 from corotui.ssh.fanout import Shells, on_nodes
@@ -40,8 +40,7 @@ def describe_configuration(record: FencingRecord, cib: CibCopy) -> str:
             by_state.setdefault(state, []).append(name)
     clauses = ["fencing is enabled" if cib.config.is_fencing_enabled else "fencing is disabled"]
     for state, names in by_state.items():
-        verb = "is" if len(names) == 1 else "are"
-        clauses.append(f"{format_list(names)} {verb} {state}")
+        clauses.append(f"{format_list(names)} {conjugate('is', names)} {state}")
     return "; ".join(clauses)
 
 

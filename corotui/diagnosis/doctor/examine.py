@@ -18,7 +18,7 @@ from corotui.cluster.finding import (
     Severity,
 )
 from corotui.cluster.model import Cluster
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import conjugate, format_list
 from corotui.diagnosis.doctor.assess.explanations import subjects
 from corotui.diagnosis.doctor.case import Case
 from corotui.diagnosis.doctor.checks.data import problems_in
@@ -364,7 +364,7 @@ def _summarize_pending(findings: Sequence[Finding], nodes: Sequence[NodeEvidence
     pending = [node.name for node in nodes if node.is_pending]
     if not pending:
         return tuple(findings)
-    has = "has" if len(pending) == 1 else "have"
+    has = conjugate("has", pending)
     note = Finding(
         Severity.INFO, RESPONSE_PENDING, f"{format_list(pending, most=8)} {has} not responded yet.", basis=SEEN
     )

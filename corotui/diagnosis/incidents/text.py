@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from corotui.classes import dataclass
-from corotui.cluster.phrasing import excerpt, format_clock, format_count, format_datetime, format_list
+from corotui.cluster.phrasing import conjugate, excerpt, format_clock, format_count, format_datetime, format_list
 from corotui.cluster.short_names import table_labels
 from corotui.diagnosis.incidents.advice_text import prevention_text, unknown_text
 from corotui.diagnosis.incidents.change_text import causes_text, dated_change_text, error_text
@@ -199,7 +199,7 @@ def _result(incident: Incident) -> str:
     if incident.kind is IncidentKind.FENCING_DECIDED and incident.fencings[0].reason:
         return f"Pacemaker decided to fence {nodes}"
     resets = [fencing for fencing in incident.fencings if fencing.method in _WATCHDOGS]
-    verb = "was" if len(incident.nodes) == 1 else "were"
+    verb = conjugate("was", incident.nodes)
     is_inferred = incident.kind is IncidentKind.WATCHDOG_RESET and any(
         fencing.confidence is Confidence.LIKELY for fencing in resets
     )

@@ -11,7 +11,7 @@ from corotui.classes import dataclass
 from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.model import Node
-from corotui.cluster.phrasing import MAX_NAMES, format_list
+from corotui.cluster.phrasing import MAX_NAMES, conjugate, format_list
 from corotui.conf.document import ConfNode, cluster_name, conf_nodes, config_version, hidden_node_line, parse
 from corotui.monitor.membership import SURPLUS_MEMBER, VOTES_DIFFER
 
@@ -89,7 +89,7 @@ class OutsideChanges:
         for entries, verb in ((self.removed, "removed"), (self.added, "added")):
             if entries:
                 names = format_list([entry.label for entry in entries], most=MAX_NAMES)
-                parts.append(f"{names} {'was' if len(entries) == 1 else 'were'} {verb}")
+                parts.append(f"{names} {conjugate('was', entries)} {verb}")
         return f"The nodelist was changed on the nodes: {' and '.join(parts)}."
 
     def retired(self, nodes: Sequence[Node]) -> tuple[str, ...]:

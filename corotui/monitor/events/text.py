@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import (
+    conjugate,
     format_clock,
     format_count,
     format_datetime,
@@ -123,7 +124,7 @@ def current_wording(kind: EventKind, node: str | None, fields: EventFields, sour
     text = TEXTS[kind].format(
         node=node or "the whole cluster",
         nodes=_names(fields.nodes),
-        were="was" if len(fields.nodes) == 1 else "were",
+        were=conjugate("was", fields.nodes),
         link=_link(fields),
         duration=format_duration(abs(seconds)),
         direction="forward" if seconds > 0 else "back",

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from corotui.cluster.phrasing import format_count, format_list, format_span
+from corotui.cluster.phrasing import conjugate, format_count, format_list, format_span
 from corotui.monitor.links import running_timer, silent_members
 from corotui.monitor.model import Ring, RunningOperation, responding_views
 from corotui.stack.pacemaker.awaited import FENCING
@@ -28,7 +28,7 @@ def describe_failover(ring: Ring, now: float) -> str:
         return ""
     clauses = []
     if lost := [node.name for node in unclean if not node.online]:
-        clauses.append(f"{format_list(lost, most=_MOST)} {'was' if len(lost) == 1 else 'were'} lost")
+        clauses.append(f"{format_list(lost, most=_MOST)} {conjugate('was', lost)} lost")
     if unclean and not state.may_run_resources:
         return f"{'; '.join((*clauses, 'Pacemaker is waiting for quorum'))}."
     clauses += [_fencing(ring, state, node.name, now, is_named=lost != [node.name]) for node in unclean[:_MOST]]

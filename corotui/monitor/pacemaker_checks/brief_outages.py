@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from corotui.cluster.basis import REPORTED
 from corotui.cluster.finding import Finding, Remedy, Severity
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import conjugate, format_list
 from corotui.cluster.subject import Part, Subject
 from corotui.monitor.pacemaker_checks.codes import FAILED, NOT_PROMOTED, RESOURCE_STOPPED
 from corotui.monitor.pacemaker_checks.loops import loop_of
@@ -76,7 +76,7 @@ def _effect_finding(view: PacemakerView, resources: Sequence[Resource]) -> Findi
     names = [resource.name for resource in resources]
     explanation = explain(view, resources[0])
     reason = f"of {explanation.root.name}" if explanation.path else describe(explanation.obstacles)
-    what = f"{format_list(names, most=6)} {'is' if len(names) == 1 else 'are'} down because {reason}."
+    what = f"{format_list(names, most=6)} {conjugate('is', names)} down because {reason}."
     return Finding(Severity.WARNING, RESOURCE_STOPPED, what, place=names[0], basis=REPORTED)
 
 
@@ -97,7 +97,7 @@ def _state_finding(view: PacemakerView, outage: ServiceOutage) -> Finding:
         what += f" Earlier, {describe(failures, most=1)}."
         remedies += (failure_remedy(view, root, may_fail_again=True),)
     if others := [name for name in outage.names if name != root.name]:
-        why = f"As a result, {format_list(others, most=8)} {'is' if len(others) == 1 else 'are'} also down. {why}"
+        why = f"As a result, {format_list(others, most=8)} {conjugate('is', others)} also down. {why}"
     evidence = obstacle_evidence(view, root, failures)
     return Finding(
         Severity.WARNING,

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, PacemakerChange, Remedy
-from corotui.cluster.phrasing import format_list, format_span
+from corotui.cluster.phrasing import conjugate, format_list, format_span
 from corotui.monitor.pacemaker_checks.corrections import correction, waiting_step
 from corotui.monitor.pacemaker_checks.failures import failure_evidence, has_error, stated_reason
 from corotui.monitor.pacemaker_checks.loops import FailureLoop, loop_of
@@ -128,7 +128,7 @@ def _clause(group: Sequence[Obstacle]) -> str:
     constraints = dict.fromkeys(obstacle.constraint.name for obstacle in group if obstacle.constraint)
     return _CLAUSES[first.kind].format(
         nodes=format_list(nodes, most=4),
-        are="is" if len(nodes) == 1 else "are",
+        are=conjugate("is", nodes),
         subject=first.subject,
         owner=first.subject or "rsc_defaults",
         detail=first.detail,

@@ -6,7 +6,7 @@ from dataclasses import field, replace
 from corotui.classes import dataclass
 from corotui.cluster.basis import REPORTED, Basis, inferred
 from corotui.cluster.finding import Evidence, Finding, PacemakerChange, Remedy, Severity
-from corotui.cluster.phrasing import format_datetime, format_list
+from corotui.cluster.phrasing import conjugate, format_datetime, format_list
 from corotui.monitor.pacemaker_checks.codes import DISABLED, FAILED, NOT_PROMOTED, RESOURCE_STOPPED
 from corotui.monitor.pacemaker_checks.fencing import fencing_failure
 from corotui.monitor.pacemaker_checks.loops import disturbed_by, loop_of
@@ -131,7 +131,7 @@ def outage_finding(view: PacemakerView, outage: ServiceOutage) -> Finding:
     why = [f"In addition, {format_list(reasons[HEADLINE_CLAUSES:], most=4)}."] if reasons[HEADLINE_CLAUSES:] else []
     if others:
         relation = "As a result" if outage.paths else "For the same reason"
-        why.append(f"{relation}, {format_list(others, most=8)} {'is' if len(others) == 1 else 'are'} also down.")
+        why.append(f"{relation}, {format_list(others, most=8)} {conjugate('is', others)} also down.")
     if outage.kind is ObstacleKind.FAILURE:
         effects = why[-1] if others else ""
         if repeated := loop_finding(view, root, Severity.ERROR, effects):
@@ -190,10 +190,10 @@ def _with_delayed_recoveries(view: PacemakerView, outage: ServiceOutage, finding
     why.append("Pacemaker begins no recovery while an action is running, and a cleanup does not change that.")
     names = [resource.name for resource in delayed]
     if others := [name for name in outage.names if name not in names]:
-        why.append(f"{format_list(others, most=8)} {'is' if len(others) == 1 else 'are'} also down.")
+        why.append(f"{format_list(others, most=8)} {conjugate('is', others)} also down.")
     if earlier := [item for item in outage.explanation.obstacles if item.failure]:
         why.append(f"{root.name} has failed before: {describe(earlier, most=2)}.")
-    subject = f"{format_list(names, most=4)} {'is' if len(names) == 1 else 'are'}"
+    subject = f"{format_list(names, most=4)} {conjugate('is', names)}"
     what = f"{subject} not recovered because {clauses(waiting)[0]}."
     return replace(finding, what=what, place=names[0], why=" ".join(why))
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import conjugate, format_list
 from corotui.monitor.model import Ring
 from corotui.monitor.services.check_result import CheckOutcome
 
@@ -46,7 +46,7 @@ def describe_disabled_addresses(ring: Ring) -> str:
     if not addresses:
         return ""
     names = format_list(addresses, most=_MAX_NAMES)
-    return f"Clients cannot connect through {names}, which {'are' if addresses[1:] else 'is'} disabled."
+    return f"Clients cannot connect through {names}, which {conjugate('is', addresses)} disabled."
 
 
 def describe_tested_clients(ring: Ring) -> str:

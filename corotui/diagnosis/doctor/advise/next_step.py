@@ -8,7 +8,7 @@ from functools import partial
 
 from corotui.cluster.finding import NODE_UNREACHABLE, SETTLING, Finding, PacemakerChange, Risk, Severity
 from corotui.cluster.finding_codes import Urgency, row_of
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import conjugate, format_list
 from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.advise.safe_steps import prevents_start
 from corotui.diagnosis.doctor.assess.assessment import is_overtaken, recency
@@ -183,12 +183,11 @@ def _lacks(context: DiagnosisContext, state: Pacemaker | None) -> Iterator[str]:
         elif service.main.blocks_writes:
             yield f"Writes to {service.name} hang."
     for predicate, names in doubtful.items():
-        verb = "is" if len(names) == 1 else "are"
-        yield f"{format_list(names, most=4)} {verb} {predicate}, and may still be serving."
+        yield f"{format_list(names, most=4)} {conjugate('is', names)} {predicate}, and may still be serving."
     for place, names in stranded.items():
-        yield f"{format_list(names, most=4)} {'was' if len(names) == 1 else 'were'} running on {place}."
+        yield f"{format_list(names, most=4)} {conjugate('was', names)} running on {place}."
     if down:
-        yield f"{format_list(down, most=4)} {'is' if len(down) == 1 else 'are'} down{where}."
+        yield f"{format_list(down, most=4)} {conjugate('is', down)} down{where}."
 
 
 def _is_meant_to_be_off(resource: Resource) -> bool:

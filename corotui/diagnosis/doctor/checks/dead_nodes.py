@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from corotui.cluster.basis import SEEN
 from corotui.cluster.commands import command, quote
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, PacemakerChange, Remedy, Risk, Severity
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import conjugate, format_list
 from corotui.conf.host import parse_address
 from corotui.diagnosis.doctor.checks.data import lost_primaries
 from corotui.diagnosis.doctor.checks.interfaces import is_lost_with_interface
@@ -183,10 +183,10 @@ def offer_acceptance(context: DiagnosisContext, _: Sequence[Finding], finding: F
     if not names or _are_declared(context, names):
         return finding.remedies
     manual = _move_advice(names if context.ring.quorate else silent)
-    title = f"accept that {format_list(names, most=4)} {'has' if len(names) == 1 else 'have'} moved"
+    title = f"accept that {format_list(names, most=4)} {conjugate('has', names)} moved"
     if _may_be_removed(context, names):
         manual += f" {_removal_advice(names if context.ring.quorate else silent)}"
-        title += f" or {'is' if len(names) == 1 else 'are'} gone"
+        title += f" or {conjugate('is', names)} gone"
     return (finding.remedies[0], Remedy(title, privileged=False, manual=manual), *finding.remedies[1:])
 
 

@@ -12,7 +12,7 @@ from corotui.classes import dataclass
 from corotui.cluster.basis import SEEN, Basis, inferred
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import conjugate, format_list
 from corotui.cluster.subject import Part, Subject, subjects_on
 from corotui.conf.host import parse_address
 from corotui.diagnosis.doctor.checks.host_network import passes_traffic, port_faults, port_remedy
@@ -274,7 +274,7 @@ def _bring_up(context: DiagnosisContext, end: _DeadEnd, disabled: Interface, ip:
 
 
 def _subject(end: _DeadEnd) -> str:
-    return f"{end.names} {'has' if len(end.interfaces) == 1 else 'have'}"
+    return f"{end.names} {conjugate('has', end.interfaces)}"
 
 
 def _wires(end: _DeadEnd) -> str:

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from corotui.cluster.basis import REPORTED
 from corotui.cluster.finding import Evidence, Finding, Severity
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import conjugate, format_list
 from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.checks import health, placement
 from corotui.diagnosis.doctor.checks.pacemaker_daemons import daemon_findings
@@ -174,7 +174,7 @@ def _with_dead_resources(view: PacemakerView, finding: Finding) -> Finding:
     return replace(
         finding,
         severity=Severity.ERROR,
-        what=f"{format_list(dead, most=3)} {'is' if len(dead) == 1 else 'are'} not running, and Pacemaker has not "
+        what=f"{format_list(dead, most=3)} {conjugate('is', dead)} not running, and Pacemaker has not "
         f"noticed because {finding.node or 'the whole cluster'} is in maintenance mode.",
         breaks=services_of(view, dead),
     )

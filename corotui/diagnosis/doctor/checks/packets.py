@@ -8,7 +8,7 @@ from corotui.cluster.basis import REPORTED, SEEN, Basis, inferred
 from corotui.cluster.extent import belongs_to
 from corotui.cluster.finding import PACKET_LOSS, SETTLING, Evidence, Finding, Severity
 from corotui.cluster.gaps import Topic
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import conjugate, format_list
 from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.checks.instability import has_flapping_carrier
 from corotui.diagnosis.doctor.checks.shared.local_suspects import is_about_packets, local_suspects
@@ -283,8 +283,7 @@ def _settling(context: DiagnosisContext, names: Sequence[str]) -> Finding:
     if not traffic:
         what = f"Links to {listed} are down, and there is no traffic data for them yet."
     elif outside:
-        verb = "has" if len(shown) == 1 else "have"
-        what = f"{listed} {verb} not joined the cluster yet, but packets arrive in both directions."
+        what = f"{listed} {conjugate('has', shown)} not joined the cluster yet, but packets arrive in both directions."
     else:
         what = f"Links to {listed} are marked down, but packets arrive and the membership is unchanged."
     return Finding(

@@ -26,7 +26,7 @@ from corotui.cluster.finding import (
 from corotui.cluster.finding_codes import part_of
 from corotui.cluster.gaps import Topic
 from corotui.cluster.limits import joined
-from corotui.cluster.phrasing import format_clock, format_count, format_datetime
+from corotui.cluster.phrasing import conjugate, format_clock, format_count, format_datetime
 from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.assess.assessment import assess_findings
 from corotui.diagnosis.doctor.checks.daemon import unit_changes
@@ -402,7 +402,7 @@ def _waiting_for(context: DiagnosisContext, running: Sequence[NodeEvidence]) -> 
         yield Finding(
             Severity.ERROR,
             WAITS_FOR_ALL,
-            f"{joined([node.name for node in waiting])} {'is' if len(waiting) == 1 else 'are'} waiting for "
+            f"{joined([node.name for node in waiting])} {conjugate('is', waiting)} waiting for "
             f"{missing} (wait_for_all).",
             node=name if len(waiting) == 1 else None,
             why=_WAIT_FOR_ALL,

@@ -6,7 +6,7 @@ from dataclasses import replace
 from corotui.classes import dataclass
 from corotui.cluster.basis import SEEN, inferred
 from corotui.cluster.finding import Evidence, Finding, NewAddress, Remedy, RollOut, Severity
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import conjugate, format_list
 from corotui.cluster.subject import Part, subjects_on
 from corotui.conf.host import parse_address
 from corotui.diagnosis.doctor.checks.interfaces import is_lost_with_interface, peer_interfaces, unplugged_interfaces
@@ -83,7 +83,7 @@ def _is_replacement(context: DiagnosisContext, move: _Move) -> bool:
 def _replaced(context: DiagnosisContext, moves: Sequence[_Move]) -> Finding:
     names = list(dict.fromkeys(move.node for move in moves))
     listed = format_list(names, most=4)
-    has = "has" if len(names) == 1 else "have"
+    has = conjugate("has", names)
     # Nothing shows that the addresses are new. The node may have had them all along.
     what = f"{listed} {has} other addresses than corosync.conf lists, in the same networks."
     title = "put the present addresses in corosync.conf"

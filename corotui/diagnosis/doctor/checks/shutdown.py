@@ -6,7 +6,7 @@ from typing import Final
 from corotui.cluster.basis import REPORTED
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import conjugate, format_list
 from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.stack.pacemaker.services import ServiceState
 
@@ -19,7 +19,7 @@ def blocked_shutdowns(view: PacemakerView) -> Iterator[Finding]:
     down = [service.name for service in view.state.services if service.state is ServiceState.DOWN]
     why = "The shutdown does not continue until the cause is fixed."
     if down:
-        why += f" {format_list(down, most=4)} {'is' if len(down) == 1 else 'are'} down."
+        why += f" {format_list(down, most=4)} {conjugate('is', down)} down."
     for node, reported in view.scheduler.blocked_shutdowns.items():
         names = list(dict.fromkeys(reported))
         yield Finding(

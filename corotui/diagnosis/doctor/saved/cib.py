@@ -6,7 +6,7 @@ from dataclasses import replace
 from corotui.classes import dataclass
 from corotui.cluster.basis import REPORTED, inferred
 from corotui.cluster.finding import SPLIT_BRAIN, Finding, Severity
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import conjugate, format_list
 from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.checks.pacemaker import explained
 from corotui.diagnosis.doctor.collect.scheduler import analyze
@@ -87,5 +87,5 @@ def _membership(state: Pacemaker, surplus: Collection[str]) -> Iterator[Finding]
         )
     offline = [node.name for node in state.members if not (node.online or node.unclean or node.name in surplus)]
     if offline:
-        what = f"{format_list(offline, most=4)} {'is' if len(offline) == 1 else 'are'} offline in Pacemaker."
+        what = f"{format_list(offline, most=4)} {conjugate('is', offline)} offline in Pacemaker."
         yield Finding(Severity.WARNING, "node-offline", what, why=why, basis=REPORTED)

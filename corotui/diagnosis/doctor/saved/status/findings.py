@@ -8,7 +8,7 @@ from corotui.cluster.basis import REPORTED, inferred
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.limits import MAX_LISTED
-from corotui.cluster.phrasing import excerpt, format_list
+from corotui.cluster.phrasing import conjugate, excerpt, format_list
 from corotui.cluster.redaction import redact
 from corotui.cluster.short_names import comparable_name
 from corotui.cluster.subject import Part, Subject, subjects_on
@@ -217,7 +217,7 @@ def _cluster(status: SavedStatus) -> Iterator[Finding]:
         )
     for word, code in (("offline", "node-offline"), ("joining", "pacemaker-not-joined")):
         if names := [node.name for node in state.members if node.state == word]:
-            what = f"{format_list(names, most=4)} {'is' if len(names) == 1 else 'are'} {word} in Pacemaker."
+            what = f"{format_list(names, most=4)} {conjugate('is', names)} {word} in Pacemaker."
             manual = f"Run `systemctl status corosync pacemaker` on {names[0]}."
             remedy = Remedy("check the node", manual=manual, is_general=True)
             about = subjects_on(map(comparable_name, names), Part.PACEMAKER)
