@@ -17,7 +17,7 @@ from corotui.monitor.stability.model import (
     RingPast,
     Stability,
 )
-from corotui.monitor.stability.text import describe_instability
+from corotui.monitor.stability.text import describe_counts, describe_instability
 from corotui.monitor.verdict.decide import cluster_verdict
 from tests.support.ring_logs import LOST, NOW, RING, STARTED, STOPPING, formed, past_of
 from tests.support.stability import node_log
@@ -193,8 +193,8 @@ BY_PACEMAKER = [request(103.7, "pacemaker-controld"), result(95.5, client="pacem
 AFTER_THE_LOSS = [request(95.0, "pacemaker-controld"), result(94.5, client="pacemaker-controld")]
 
 
-def with_loss(found: Stability, age: float) -> Stability:
-    loss = Disturbance(DisturbanceKind.TOKEN_LOST, NOW - age, 5.0, ("node1",), cause=DisturbanceCause.PAUSE)
+def with_loss(found: Stability, age: float, node: str = "node1") -> Stability:
+    loss = Disturbance(DisturbanceKind.TOKEN_LOST, NOW - age, 5.0, (node,), cause=DisturbanceCause.PAUSE)
     return replace(found, disturbances=tuple(sorted((loss, *found.disturbances), key=lambda item: item.at)))
 
 
@@ -203,6 +203,16 @@ def test_fencing_comes_before_an_older_token_loss(fencer: list[tuple[float, str]
     (trouble,) = cluster_verdict(replace(RING, stability=with_loss(stability(*fencer), 900))).troubles
     fencing = f"node3 was fenced at {format_minute(NOW - 95)}"
     assert (trouble.sentence, trouble.brief) == (f"unstable: {fencing}; {losses} in the last hour", fencing)
+
+
+@pytest.mark.parametrize("fencer", [BY_PACEMAKER, AFTER_THE_LOSS])
+def test_fencing_is_counted_once(fencer: list[tuple[float, str]]) -> None:
+    assert "1 fencing of node3" in describe_counts(stability(*fencer))
+
+
+def test_requested_fencing_does_not_follow_from_an_earlier_loss_of_its_node() -> None:
+    found = with_loss(stability(request(103.7), result(95.5)), 200, "node3")
+    assert describe_instability(found) == "1 token loss in the last hour"
 
 
 def test_token_loss_comes_before_an_older_fencing() -> None:

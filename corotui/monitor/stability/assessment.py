@@ -70,7 +70,7 @@ def assess(ring: Ring, logs: Mapping[str, NodeLog], past: RingPast, now: float) 
         {node: log.ahead for node, log in logs.items()},
         not logs or any(logs_links(view) for view in ring.nodes if view.name in logs),
         _restart_loops(ring, logs, now),
-        _last_fencings(logs),
+        _fencing_times(logs),
     )
 
 
@@ -85,14 +85,13 @@ def _restart_loops(ring: Ring, logs: Mapping[str, NodeLog], now: float) -> Mappi
     return frozendict(loops)
 
 
-def _last_fencings(logs: Mapping[str, NodeLog]) -> Mapping[str, float]:
-    times: dict[str, float] = {}
+def _fencing_times(logs: Mapping[str, NodeLog]) -> Mapping[str, tuple[float, ...]]:
+    times: dict[str, list[float]] = {}
     for log in logs.values():
         for event in log.events:
             if event.kind is LogKind.FENCE_RESULT and event.ok:
-                node = short_name(event.target)
-                times[node] = max(event.at, times.get(node, 0.0))
-    return frozendict(times)
+                times.setdefault(short_name(event.target), []).append(event.at)
+    return frozendict({node: tuple(sorted(found)) for node, found in times.items()})
 
 
 def stability_of(ring: Ring, logs: Mapping[str, NodeLog], stored: RingPast, now: float) -> Stability:

@@ -327,8 +327,8 @@ class Stability:
     """False if no node logs the failures of its links."""
     restart_loops: Mapping[str, str] = field(default=frozendict(), metadata=TRANSIENT)
     """For each node on which corosync or Pacemaker keeps ending, the name of that daemon."""
-    fenced_at: Mapping[str, float] = field(default=frozendict(), metadata=TRANSIENT)
-    """The time of each node's last successful fencing, by its short name."""
+    fenced_at: Mapping[str, tuple[float, ...]] = field(default=frozendict(), metadata=TRANSIENT)
+    """When the nodes have logged a successful fencing, by the short name of its target."""
 
     def unplanned(self, *kinds: DisturbanceKind) -> list[Disturbance]:
         """Return the disturbances of these kinds that were not planned."""
@@ -350,13 +350,23 @@ class Stability:
         return departures
 
     @property
+    def fencings(self) -> list[Disturbance]:
+        """One disturbance for each unplanned fencing. Unlike `departures`, it includes those that a loss has caused."""
+        kinds = (DisturbanceKind.ABSENCE, DisturbanceKind.TOKEN_LOST)
+        losses = [item for item in self.disturbances if item.kind in kinds and item.node]
+        after_loss = {}
+        for node, times in self.fenced_at.items():
+            own = [item for item in losses if short_name(item.node or "") == node]
+            for at in times:
+                earlier = [item for item in own if 0 <= at - item.at <= LONGEST_FENCING]
+                if earlier and not earlier[-1].is_explained:  # otherwise it is planned, or counted as its cause
+                    after_loss[earlier[-1]] = replace(earlier[-1], at=at, explained_by=KnownCause.FENCING)
+        return [*self.departures(KnownCause.FENCING), *after_loss.values()]
+
+    @property
     def last_departure(self) -> Disturbance | None:
-        """The last unplanned fencing or crash. Unlike `departures`, it can be a loss that has led to a fencing."""
-        found = [*self.departures(KnownCause.CRASH), *self.departures(KnownCause.FENCING)]
-        for item in self.unexplained(DisturbanceKind.ABSENCE, DisturbanceKind.TOKEN_LOST):
-            fenced_at = self.fenced_at.get(short_name(item.node or ""), inf)
-            if 0 <= fenced_at - item.at <= LONGEST_FENCING:
-                found.append(replace(item, at=fenced_at, explained_by=KnownCause.FENCING))
+        """The last unplanned fencing or crash."""
+        found = [*self.departures(KnownCause.CRASH), *self.fencings]
         return max(found, key=lambda item: item.at, default=None)
 
     @property

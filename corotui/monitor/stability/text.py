@@ -103,7 +103,7 @@ def describe_counts(stability: Stability) -> str:
     if found := stability.departures(KnownCause.CRASH):
         crashes = "1 crash" if len(found) == 1 else f"{len(found)} crashes"
         counts.append(f"{crashes} of corosync on {_nodes_of(found)}")
-    if found := stability.departures(KnownCause.FENCING):
+    if found := stability.fencings:
         counts.append(f"{format_count(len(found), 'fencing')} of {_nodes_of(found)}")
     for kind, noun in _NOUNS.items():
         found = [item for item in stability.unplanned(kind) if item.explained_by not in _OF_NODES]
