@@ -105,6 +105,12 @@ def test_cluster_is_faulty_between_two_failures_of_a_loop() -> None:
         assert (verdict.has(HealthKind.FAILURE_LOOP), verdict.exit_code) == (True, 1)
 
 
+def test_loop_is_one_trouble() -> None:
+    finding = only_finding(view_of(PROMOTED, "monitor! stop start monitor! stop start monitor! stop start promote"))
+    ring = replace(overviews.database().ring, findings=(finding,), pacemaker_severity=finding.severity)
+    assert not cluster_verdict(ring).has(HealthKind.PACEMAKER_WARNING)
+
+
 def test_finding_and_step_are_the_same_in_each_phase_and_keep_the_first_error() -> None:
     phases = [
         view_of(replace(PROMOTED, failed=True, failed_on=("node1",)), LOOP),

@@ -48,11 +48,11 @@ def find_reasons(ring: Ring, diagnosis: Sequence[Finding] = ()) -> tuple[HealthP
         problems.append(UNKNOWN_STATE)
     elif any(view.has_pacemaker and view.running for view in ring.nodes):
         problems.append(HealthProblem(HealthKind.NOT_READ, text="the services have not been read"))
-    problems += _unlisted_problems(ring, worst_state(problems))
     present = [item for item in diagnosis if item.severity in (Severity.ERROR, Severity.WARNING) and not item.is_past]
+    problems += _failure_loops([*ring.findings, *present])
+    problems += _unlisted_problems(ring, worst_state(problems))
     problems += _diagnosed_outages(ring, present)
     problems += _diagnosed_restarts(present)
-    problems += _failure_loops([*ring.findings, *present])
     if not worst_state(problems).is_fault:  # otherwise an error is probably the cause of that fault
         problems += error_problems(present)
     if not problems:

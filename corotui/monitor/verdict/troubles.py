@@ -75,6 +75,9 @@ def find_troubles(
     # Nothing else would show these problems.
     if summarized and not has_node_trouble and all(item.severity is not Severity.ERROR for item in troubles):
         troubles.append(_general_trouble(ring, summarized[0]))
+    faults = [problem for problem in of_services if problem.kind.state.is_fault]
+    if faults and not troubles:  # the grid has no row for its resource
+        troubles.append(_general_trouble(ring, faults[0]))
     troubles.sort(key=lambda trouble: trouble.kind.rank)
     if any(trouble.kind is HealthKind.SERVICE_PARTIAL for trouble in troubles) and not has_recurring_fault(ring):
         troubles.sort(key=lambda trouble: trouble.kind is HealthKind.UNSTABLE)  # the past must not hide the present
