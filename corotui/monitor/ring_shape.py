@@ -171,7 +171,12 @@ def _votes(ring: Ring, partition: RingSide, views: Sequence[NodeView]) -> VoteMe
     rules = partition_rules(ring, views)
     if partition.votes is None or rules.needed is None or rules.expected is None:
         return None
-    may_fail = tolerated_failures(rules, partition.names) if partition.standing is SideStanding.QUORATE else None
+    may_fail = None
+    if partition.standing is SideStanding.QUORATE:
+        may_fail = tolerated_failures(rules, partition.names)
+    # While the membership changes, a node can count fewer votes than its list of members has.
+    if may_fail and partition.votes < rules.votes_of(partition.names):
+        may_fail = min(may_fail, max(0, partition.votes - rules.needed))
     return VoteMeter(partition.votes, max(rules.expected, partition.votes), rules.needed, may_fail)
 
 

@@ -97,3 +97,9 @@ def test_supposed_failure_of_the_device_takes_its_vote_away() -> None:
     after = shape_after(present, SingleFailure(Component.DEVICE, "10.77.0.9", survivors=names(1, 2), votes=2))
     assert [(side.names, side.has_device_vote) for side in after.partitions] == [(names(1, 2), False)]
     assert after.votes == VoteMeter(present=2, expected=3, needed=2)
+
+
+def test_margin_agrees_with_the_votes_while_a_node_still_lists_a_lost_member() -> None:
+    ring = make_ring(names(1, 3))
+    views = tuple(replace(view, total_votes=2) for view in ring.nodes)
+    assert ring_shape(replace(ring, nodes=views)).votes == VoteMeter(present=2, expected=3, needed=2, may_fail=0)

@@ -8,7 +8,7 @@ from corotui.cluster.events import Connection
 from corotui.cluster.finding import CLONED_NODE, NAME_OF_OTHER_NODE, NOT_ROOT, RUNNING_CLUSTER
 from corotui.cluster.model import Node
 from corotui.cluster.node_list import NodeList, without_link_addresses
-from corotui.cluster.phrasing import format_list
+from corotui.cluster.phrasing import conjugate, format_list
 from corotui.console.changes import plan_join
 from corotui.console.dialogs.node_form import EditNodeForm, NamesForm, NodeListForm
 from corotui.console.gate import plan_and_confirm
@@ -304,7 +304,7 @@ class NodesPane(StepPane):
                 edit.remove_node(node.name)
 
         names = format_list([node.name for node in nodes], most=4)
-        self.console.push_undo(f"{names} {'was' if len(nodes) == 1 else 'were'} added", undo)
+        self.console.push_undo(f"{names} {conjugate('was', nodes)} added", undo)
         self.row_list.select(nodes[-1].name)
 
     async def _propose_additions(self, listed: NodeList, typed: Mapping[str, str]) -> None:

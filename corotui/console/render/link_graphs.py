@@ -17,6 +17,7 @@ from corotui.console.render.layout import (
 )
 from corotui.monitor.link_peaks import LinkPeak, LinkPeaks, link_peaks
 from corotui.monitor.model import Ring
+from corotui.monitor.stability.model import LONG_WAIT
 from corotui.monitor.stability.text import format_timer
 
 _LABEL = len("link 0 latency ")
@@ -24,7 +25,6 @@ _VALUE = len("  100.0 ms")
 _LATENCY_SCALES = (1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 5000)  # milliseconds
 _LOSS_SCALES = (10, 50, 100)  # percent
 _MAX_GRAPH = 3  # rows
-_THIN = 0.5  # the share of the timeout from which a wait needs attention
 
 
 def graph_cells(width: int) -> int:
@@ -119,7 +119,7 @@ def _render_token(ring: Ring, context: RenderContext) -> list[Row]:
     if wait is None:
         return [Row(StyledLine(label, ("·" * cells, "rule"), _values("unknown", format_timer(timeout))))]
     style: StyleName = "verified"
-    if wait >= _THIN * timeout:
+    if wait >= LONG_WAIT * timeout:
         style = "broken" if wait >= timeout else "needs"
     filled = min(cells, ceil(cells * wait / timeout))
     meter = StyledLine(("█" * filled, style), ("░" * (cells - filled), "rule"))

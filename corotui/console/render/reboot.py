@@ -70,7 +70,7 @@ def is_explained(finding: Finding, reboot: RebootStatus) -> bool:
 def planned_condition(name: str, condition: NodeCondition, reboot: RebootStatus) -> str:
     """Return the word that replaces the condition of a node that is down on purpose, or ""."""
     node = reboot.absent_node
-    is_down = condition in (NodeCondition.LOST, NodeCondition.UNKNOWN)
+    is_down = condition in (NodeCondition.LOST, NodeCondition.CUT_OFF, NodeCondition.UNKNOWN)
     if node is None or node.name != name or not is_down:
         return ""
     return {"stop": "stopping", "reboot": "rebooting", "rejoin": "rejoining"}.get(reboot.step, "")

@@ -21,6 +21,8 @@ MANY_FAILURES: Final = 3
 LONGEST_FENCING: Final = 300.0
 """The seconds from a request until its result, with a delay and a slow device."""
 _LOOP = 60.0  # seconds within which that many departures of one node are a loop
+LONG_WAIT: Final = 0.5
+"""The share of the token timeout from which a wait needs attention."""
 USUAL_TIMEOUT: Final = 3.0
 """The default token timeout since corosync 3.1, in seconds. Earlier releases do not log theirs."""
 

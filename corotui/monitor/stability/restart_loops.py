@@ -8,14 +8,14 @@ from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from typing import Final
 
-from corotui.cluster.finding import RESTARTS
+from corotui.cluster.finding import PACEMAKER_RESTARTS, RESTARTS
 from corotui.monitor.stability.recurrence import has_rhythm, is_overdue
 from corotui.stack.logs.kinds import LogKind
 from corotui.stack.logs.model import LogEvent
 from corotui.stack.logs.own_changes import change_in_progress
 
 DAEMON_KINDS: Final = (LogKind.UNIT_STOPPING, LogKind.UNIT_DIED, LogKind.COROTUI_CHANGE)
-LOOP_CODES: Final[Mapping[str, str]] = {RESTARTS: "corosync", "pacemaker-restarts": "Pacemaker"}
+LOOP_CODES: Final[Mapping[str, str]] = {RESTARTS: "corosync", PACEMAKER_RESTARTS: "Pacemaker"}
 """The daemon of each finding with which the doctor reports such a loop."""
 _LONGEST_PAUSE = 1000.0  # seconds between two rounds; a job may run every quarter of an hour
 _SHORT_PAUSE = 60.0  # seconds within which a second crash is a loop

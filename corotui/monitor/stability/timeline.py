@@ -10,6 +10,7 @@ from math import ceil
 
 from corotui.classes import dataclass
 from corotui.monitor.stability.model import (
+    LONG_WAIT,
     RECENT,
     USUAL_TIMEOUT,
     WEEK,
@@ -211,7 +212,7 @@ def _notable_readings(past: RingPast) -> Iterator[RingReading]:
     """Yield the long waits that only sampling has seen. An idle ring holds the token for a fifth of the timeout."""
     logged = [item.at for item in past.disturbances if item.kind in _WAITS]
     for reading in past.readings:
-        is_long = (reading.wait or 0.0) >= (past.timeout or USUAL_TIMEOUT) / 2
+        is_long = (reading.wait or 0.0) >= LONG_WAIT * (past.timeout or USUAL_TIMEOUT)
         if is_long and not _is_near(logged, reading.at, 3 * READING_INTERVAL):
             yield reading
 
