@@ -16,10 +16,8 @@ from corotui.cluster.phrasing import format_clock, format_count
 from corotui.console.app import load_workflow, run_to_completion
 from corotui.console.background import BackgroundTasks
 from corotui.console.controls import Panel
+from corotui.console.dialogs.fields import FormFields
 from corotui.console.dialogs.forms import Form, typed_directory
-from corotui.console.dialogs.help import HelpDialog
-from corotui.console.dialogs.node_form import NodeForm
-from corotui.console.dialogs.palette import PaletteDialog
 from corotui.console.dialogs.prompter import ConsolePrompter
 from corotui.console.help_topics import help_topic
 from corotui.console.keymap.actions import CLUSTER_LIST
@@ -31,10 +29,13 @@ from corotui.console.session import Session
 from corotui.console.style import terminal_style
 from corotui.console.terminal.app import ConsoleApp, ConsolePart
 from corotui.console.terminal.pages import OpenCluster
-from corotui.console.widgets import CommandInput, FormFields, HeaderBar, KeyHints, MessageBar, RowList
+from corotui.console.widgets import CommandInput, HeaderBar, KeyHints, MessageBar, RowList
 from corotui.directory.directory import Directory
 from corotui.directory.known_clusters import known_clusters, remember_cluster, user_state_folder
 from corotui.errors import CorotuiError, HostKeyError, NodeUnreachableError
+lazy from corotui.console.dialogs.help import HelpDialog
+lazy from corotui.console.dialogs.node_form import NodeForm
+lazy from corotui.console.dialogs.palette import PaletteDialog
 lazy from corotui.ssh.prompts import NonInteractive
 lazy from corotui.workflow.clusters import ClusterOverview, adopt, survey
 lazy from corotui.workflow.new_directory import new_directory_path

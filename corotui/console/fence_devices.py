@@ -11,13 +11,13 @@ from corotui.changes.fence_devices.requests import FieldKey, InstallAgentRequest
 from corotui.cluster.phrasing import format_count
 from corotui.console.dialogs.base import Sheet
 from corotui.console.dialogs.fence_form import FenceDeviceForm, FenceDraft
+from corotui.console.dialogs.fields import FormFields
 from corotui.console.dialogs.forms import Form
 from corotui.console.dialogs.palette import PaletteDialog
 from corotui.console.gate import PlanDialog, plan_and_confirm
 from corotui.console.render.fencing import render_advice
 from corotui.console.search import Entry
 from corotui.console.session import Session
-from corotui.console.widgets import FormFields
 from corotui.engine.approve.approval import Approved, all_overrides, raise_refusals
 from corotui.engine.status import RolloutStatus
 from corotui.errors import RefusedError, UsageError
@@ -66,7 +66,7 @@ class FenceDeviceChanges:
         entries[len(choices.proposed) : len(choices.proposed)] = [
             _entry(name, *other) for name, other in others.items()
         ]
-        dialog = PaletteDialog(entries, "↑ and ↓ select; type to search", heading="Choose a fence agent")
+        dialog = PaletteDialog(entries, "an agent, or a kind of device", heading="Choose a fence agent")
         dialog.is_unexpected = True
         console.open_dialog(dialog)
 

@@ -19,8 +19,6 @@ from corotui.console.activity_log import LogEntry, LogPane, render_entry_text
 from corotui.console.command_line import EXAMPLE_COMMANDS, commands, palette_entries, run_command
 from corotui.console.controls import Panel
 from corotui.console.dialogs.base import Sheet
-from corotui.console.dialogs.help import HelpDialog
-from corotui.console.dialogs.palette import PaletteDialog
 from corotui.console.help_topics import help_topic
 from corotui.console.keymap.actions import STEP_KEYS, key_table
 from corotui.console.keys import KeyBinding, KeyScope, changed_keys, default_key, with_own_keys
@@ -40,12 +38,14 @@ from corotui.console.reboot import stop_reboot
 from corotui.console.render.header import render_header
 from corotui.console.render.layout import RenderContext, Row, StyledLine, mark, plain_text
 from corotui.console.render.progress import describe_wait
-from corotui.console.session import UNSAVED_REASON, Session
+from corotui.console.session import READONLY_REASON, UNSAVED_REASON, Session
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.themes import remember_theme
 from corotui.console.widgets import CommandInput, HeaderBar, KeyHints, MessageBar, RowList, TabLine
 from corotui.workflow.state import FAILOVER_VIEW, Step, StepState, WorkflowState
 lazy from corotui.console.dialogs.action_menu import ActionMenu
+lazy from corotui.console.dialogs.help import HelpDialog
+lazy from corotui.console.dialogs.palette import PaletteDialog
 
 STEP_LIST_MIN_WIDTH = 70  # cells below which the step list is hidden
 STEP_LIST_MIN_WIDTH_WITH_TEXT = 140  # the same beside a `TextPane`
@@ -301,7 +301,10 @@ class MainScreen(ConsolePart, Screen[None]):
             if key is not None:
                 pane.press_if_unchanged(key, selected)
 
-        self._menu = ActionMenu(self._pane_keys(), pane.selection_name, pane.heading or pane.title())
+        refusal = self.console.refusal()
+        passing = {refusal, self.console.refusal(changes=False)} - {READONLY_REASON}
+        screen = pane.heading or pane.title()
+        self._menu = ActionMenu(self._pane_keys(), pane.selection_name, screen, refusal=refusal, passing=passing)
         self.console.open_dialog(self._menu, run)
 
     def on_resize(self) -> None:
@@ -354,7 +357,7 @@ class MainScreen(ConsolePart, Screen[None]):
         self.log_pane.update_entries(console.activity_log, len(state.cluster.nodes), with_output=not has_own_log)
         self.update_key_hints()
         if self._menu is not None and self._menu.is_mounted:
-            self._menu.update_reasons(self._pane_keys())
+            self._menu.update_reasons(self._pane_keys(), console.refusal())
 
     def _render_header(self, context: RenderContext) -> StyledLine:
         return render_header(

@@ -20,7 +20,10 @@ class Entry:
 
 
 def search(entries: Sequence[Entry], typed: str) -> list[Entry]:
-    """Return the matching entries, best first: exact match, prefix, word prefix, substring, abbreviation."""
+    """Return the matching entries, best first: exact match, prefix, word prefix, substring, abbreviation.
+
+    Textual's `Matcher` tries every placement of the letters, which takes 0.1 s for the sentence of one finding.
+    """
     wanted = " ".join(typed.split()).casefold()
     ranked = []
     for number, entry in enumerate(entries):

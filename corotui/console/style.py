@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable, Mapping
 from dataclasses import field, replace
 
+from rich.cells import cell_len
 from rich.segment import Segment
 from rich.style import Style
 from textual.content import Content
@@ -19,6 +20,8 @@ from corotui.console.keys import Keymap
 from corotui.console.render.layout import Piece, RenderContext, StyledLine, to_ascii
 from corotui.console.themes import DARK, Palette, choose_palette, remembered_theme
 from corotui.errors import UsageError
+
+CURSOR: Piece = ("▌", "accent")
 
 
 @dataclass(slots=True)
@@ -58,18 +61,35 @@ class StyleContext:
         segments = [Segment(self.transliterate(text), styles[style] + background) for text, style in pieces]
         return Strip(segments).adjust_cell_length(width, background or styles[""])
 
+    def to_cursor_strip(self, line: StyledLine, width: int) -> Strip:
+        """Like `to_strip`, for the selected row of a list. The first cell marks it without a color."""
+        return self.to_strip(line, width, first=CURSOR, background=self.palette.cursor)
+
     def to_bar(self, line: StyledLine, width: int) -> Strip:
         """Like `to_strip`, on the background of the header and the footer."""
         styles = self.palette.bar_styles
         segments = [Segment(self.transliterate(text), styles[style]) for text, style in line.truncate(width).pieces]
         return Strip(segments).adjust_cell_length(width, styles[""])
 
-    def to_content(self, line: StyledLine) -> Content:
-        """Return the line for one of Textual's widgets, which would read a string as markup."""
-        styles = self.palette.styles
+    def to_content(self, line: StyledLine, *, is_transparent: bool = False) -> Content:
+        """Return the line for one of Textual's widgets, which would read a string as markup.
+
+        A transparent line has the widget's background, which can then show a cursor.
+        """
+        styles = self.palette.text_styles if is_transparent else self.palette.styles
         return Content.assemble(
             *((self.transliterate(text), TextStyle.from_rich_style(styles[style])) for text, style in line.pieces)
         )
+
+    def restrict(self, strip: Strip) -> Strip:
+        """Transliterate what Textual's own widgets have drawn, such as typed text and the dots of a password."""
+        if not self.ascii or strip.text.isascii():
+            return strip
+        segments = []
+        for segment in strip:
+            cells = [to_ascii(character) * cell_len(character) for character in segment.text.replace("•", "*")]
+            segments.append(Segment("".join(cells), segment.style))
+        return Strip(segments).adjust_cell_length(strip.cell_length)
 
     def transliterate(self, text: str) -> str:
         """Replace each character that the terminal cannot show with one that it can."""

@@ -31,6 +31,8 @@ class Palette:
     """The appearance of each style of a StyledLine."""
     bar_styles: Mapping[StyleName, Style]
     """The same in the header and the footer."""
+    text_styles: Mapping[StyleName, Style]
+    """The same without a background."""
     cursor: Style
     """The style of the selected row in the focused list."""
     variables: Mapping[str, str]
@@ -58,7 +60,7 @@ _CURSOR = ("#3a3a3a", "#dadada")
 
 
 def _make_palette(theme: Theme, colors: Mapping[StyleName, str], background: str, panel: str, cursor: str) -> Palette:
-    def styles_on(ground: str) -> dict[StyleName, Style]:
+    def styles_on(ground: str | None) -> dict[StyleName, Style]:
         styles = {name: Style(color=color, bgcolor=ground) for name, color in colors.items()}
         styles["strong"] = styles[""] + Style(bold=True)
         styles["key"] = styles["accent"] + Style(bold=True)
@@ -70,6 +72,7 @@ def _make_palette(theme: Theme, colors: Mapping[StyleName, str], background: str
         theme,
         styles_on(background),
         styles_on(panel),
+        styles_on(None),
         cursor=Style(bgcolor=cursor),
         variables={"rule": colors["rule"], "context": colors["context"], "button": cursor},
     )
@@ -144,6 +147,7 @@ _ANSI_CURSOR = {
 }
 TERMINAL = Palette(
     replace(_ANSI, name="terminal", primary="ansi_cyan", variables=_ANSI.variables | _ANSI_CURSOR),
+    _ANSI_STYLES,
     _ANSI_STYLES,
     _ANSI_STYLES,
     cursor=Style(bold=True),

@@ -1,15 +1,14 @@
-"""The console's widgets: lines, key hints, row lists and input fields."""
+"""The console's widgets: lines, key hints, row lists and the command line."""
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from itertools import groupby, pairwise
+from collections.abc import Callable, Iterable, Sequence
+from itertools import groupby
 from operator import attrgetter
 from typing import ClassVar, NamedTuple
 
 from textual import events
-from textual.actions import SkipAction
 from textual.app import ComposeResult
 from textual.binding import Binding, BindingType
-from textual.containers import Horizontal, Vertical
+from textual.containers import Horizontal
 from textual.geometry import Size
 from textual.message import Message
 from textual.reactive import Reactive, reactive
@@ -22,7 +21,6 @@ from textual.widgets import Input
 from corotui.console.keys import KeyBinding, choose_hints
 from corotui.console.render.layout import BLANK, EMPTY_LINE, Row, StyledLine, faint, mark
 from corotui.console.terminal.app import ConsolePart
-from corotui.ssh.prompts import Secret
 
 
 class StatusLine(ConsolePart, Widget):
@@ -98,9 +96,6 @@ class KeyHints(ConsolePart, Widget):
         return Strip.join([*strips, style.to_bar(EMPTY_LINE, width)]).crop(0, width)
 
 
-_LABEL_WIDTH = 10  # minimum cells for the labels of a form
-YES_OR_NO = ("yes", "no")
-SECRET_ENTERED = "as entered; type to replace it"  # noqa: S105 - not a password
 _MAX_LINES = 6  # lines of a message that are shown
 
 
@@ -387,7 +382,7 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
         unmarked = style.to_strip(row.line, width, first=BLANK)
         if row.about is None or not self.has_focus or row.about != self.selected:
             return unmarked
-        marked = style.to_strip(row.line, width, first=("▌", "accent"), background=style.palette.cursor)
+        marked = style.to_cursor_strip(row.line, width)
         if row.item_width is None:
             return marked
         end = 1 + row.item_width
@@ -397,25 +392,8 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
 # Input
 
 
-class _ChoiceInput(Input):
-    """A field in which Space switches to the next choice, and typing replaces the value."""
-
-    def __init__(self, value: str, hint: str, choices: Sequence[str]) -> None:
-        super().__init__(value, placeholder=hint, select_on_focus=True)
-        self.cursor_blink = False
-        self._choices = choices
-
-    def on_key(self, event: events.Key) -> None:
-        is_typing = self.selection.is_empty and self.value.endswith(",")  # the space after a comma in a list
-        if event.key == "space" and not is_typing:
-            event.stop()
-            event.prevent_default()
-            following = dict(pairwise((*self._choices, self._choices[0])))
-            self.value = following.get(self.value.strip(), self._choices[0])
-            self.select_all()
-
-
-def _field(value: str = "", hint: str = "") -> Input:
+def text_input(value: str = "", hint: str = "") -> Input:
+    """Return an input whose cursor does not blink, so that an idle screen sends nothing."""
     field = Input(value, placeholder=hint, select_on_focus=False)
     field.cursor_blink = False
     return field
@@ -443,7 +421,7 @@ class CommandInput(ConsolePart, Horizontal):
 
     def compose(self) -> ComposeResult:
         yield StatusLine()
-        yield _field()
+        yield text_input()
 
     def open(self, prefix: str, target: RowList, commands: Iterable[str] = ()) -> None:
         """Show and focus the input line. The focus returns to `target` afterwards.
@@ -480,120 +458,3 @@ class CommandInput(ConsolePart, Horizontal):
         self.display = False
         self._target.focus()
         self.screen.call_later(self._on_closed, command)
-
-
-class _LinesInput(Input):
-    """A field that keeps all lines of pasted text and shows a marker for them. `Input` keeps only the first line."""
-
-    def __init__(self, value: str, hint: str) -> None:
-        self._pasted: dict[str, str] = {}  # by marker
-        super().__init__(self._shown_text(value), placeholder=hint, select_on_focus=False)
-        self.cursor_blink = False
-
-    def on_paste(self, event: events.Paste) -> None:
-        event.stop()
-        event.prevent_default()
-        self.replace(self._shown_text(event.text.strip()), *self.selection)
-
-    def _shown_text(self, text: str) -> str:
-        """Return a single line as it is. Keep several lines, and return their marker."""
-        lines = text.splitlines()
-        if len(lines) <= 1:
-            return text.replace("\t", " ")
-        marker = f"<paste {len(self._pasted) + 1}: {len(lines)} lines>"
-        self._pasted[marker] = f"\n{text}\n".replace("\r\n", "\n").replace("\r", "\n")  # terminals paste \r for \n
-        return marker
-
-    def on_key(self, event: events.Key) -> None:
-        """Make Backspace delete a whole marker."""
-        end = self.cursor_position
-        marker = next((marker for marker in self._pasted if self.value[:end].endswith(marker)), None)
-        if event.key == "backspace" and marker is not None:
-            event.stop()
-            event.prevent_default()
-            self.delete(end - len(marker), end)
-
-    @property
-    def full_text(self) -> str:
-        """The value, with the pasted text in place of each marker."""
-        text = self.value
-        for marker, pasted in self._pasted.items():
-            text = text.replace(marker, pasted)
-        return text
-
-
-class FormFields(ConsolePart, Vertical):
-    """A label and an input for each field. Arrow keys and Tab move between fields and wrap around."""
-
-    BINDINGS: ClassVar[list[BindingType]] = [
-        Binding("down,tab", "move(1)", show=False),
-        Binding("up,shift+tab", "move(-1)", show=False),
-    ]
-
-    def __init__(
-        self,
-        hints: Mapping[str, str],
-        values: Mapping[str, str],
-        multiline: Collection[str] = (),
-        choices: Mapping[str, Sequence[str]] | None = None,
-        masked: Collection[str] = (),
-    ) -> None:
-        """Create the form fields.
-
-        `hints` maps each label to its placeholder, and `values` maps labels to initial values. The fields in
-        `multiline` accept pasted text with several lines. In the fields in `choices`, Space switches the value.
-        The fields in `masked` hold secrets, which only `take_secret` returns.
-        """
-        super().__init__(classes="field")
-        self._label_width = max([_LABEL_WIDTH, *(len(label) + 2 for label in hints)])
-        self._inputs: dict[str, Input] = {}
-        for label, hint in hints.items():
-            value = values.get(label, "")
-            if choices and label in choices:
-                self._inputs[label] = _ChoiceInput(value, hint, choices[label])
-            else:
-                self._inputs[label] = (_LinesInput if label in multiline else _field)(value, hint)
-            self._inputs[label].password = label in masked
-
-    def compose(self) -> ComposeResult:
-        for label, field in self._inputs.items():
-            with Horizontal():
-                caption = StatusLine(StyledLine(" ", (label, "context")))
-                caption.styles.width = self._label_width
-                yield caption
-                yield field
-
-    @property
-    def values(self) -> Mapping[str, str]:
-        """The current value of each field, by label."""
-        return {
-            label: (field.full_text if isinstance(field, _LinesInput) else field.value).strip()
-            for label, field in self._inputs.items()
-            if not field.password
-        }
-
-    def take_secret(self, label: str) -> Secret:
-        """Return the value of a masked field, and clear the field."""
-        field = self._inputs[label]
-        secret = Secret.from_text(field.value)
-        if secret:
-            field.value = ""
-            field.placeholder = SECRET_ENTERED
-        return secret
-
-    @property
-    def focused_label(self) -> str:
-        """The label of the field that has the focus, or ""."""
-        return next((label for label, field in self._inputs.items() if field.has_focus), "")
-
-    def edit(self, label: str) -> None:
-        """Focus a field."""
-        self._inputs[label].focus()
-
-    def action_move(self, lines: int) -> None:
-        """Move the focus by `lines` fields, wrapping around."""
-        fields = list(self._inputs.values())
-        if len(fields) == 1:
-            raise SkipAction  # let the dialog handle the key
-        focused = next(index for index, field in enumerate(fields) if field.has_focus)
-        fields[(focused + lines) % len(fields)].focus()

@@ -7,11 +7,13 @@ import pytest
 
 from corotui.changes.actions.requests import StandbyRequest
 from corotui.cluster.finding import PacemakerChange
+from corotui.console.dialogs.action_menu import ActionMenu
 from corotui.console.dialogs.node_form import NodeListForm
 from corotui.console.keymap.reader import read_keymap
 from corotui.console.keys import KeyScope
 from corotui.console.render.grid import GridItem
-from tests.support import overviews
+from corotui.console.session import READONLY_REASON
+from tests.support import console_states, overviews
 from tests.support.fake_workflow import FakeFixes
 from tests.support.open_console import console
 from tests.support.overviews import DB, NODES
@@ -30,7 +32,35 @@ async def test_menu_offers_the_actions_of_the_selection_and_fits_80x24(subject: 
         menu = ui.app.screen
         assert [key.key for key in menu.offered if key.scope is KeyScope.SELECTION] == list(keys)
         assert {key.key for key in menu.offered if key.scope is KeyScope.CLUSTER} >= set("OTRtvUA")
-        assert len(menu.rows.rows) <= menu.max_body_height
+        assert menu.pick_list.max_scroll_y == 0
+
+
+async def test_menu_omits_an_action_that_does_not_apply_and_its_key_shows_why() -> None:
+    async with console(console_states.lacking()) as ui:
+        await ui.press("full_stop")
+        assert not [key for key in ui.app.screen.offered if key.disabled_reason]
+        assert "notes" not in ui.text
+        await ui.press("o")
+        assert "There are no notes." in ui.text
+
+
+async def test_readonly_menu_lists_no_change_and_gives_the_reason_once() -> None:
+    async with console(overviews.database(), readonly=True) as ui:
+        await ui.press("full_stop")
+        assert not {key.key for key in ui.app.screen.offered} & set("SMRO")
+        assert ui.words.count(READONLY_REASON) == 1
+
+
+async def test_click_runs_an_action_ignores_a_heading_and_closes_the_menu_from_outside() -> None:
+    async with console(overviews.database()) as ui:
+        await ui.press("full_stop")
+        await ui.click("── node1")
+        assert isinstance(ui.app.screen, ActionMenu)
+        await ui.click("healthy")
+        assert len(ui.app.screen_stack) == 1
+        await ui.press("full_stop")
+        await ui.click("put the node in standby")
+        assert ("plan_action", StandbyRequest(("node1",))) in ui.workflow.calls
 
 
 async def test_overview_opens_the_form_for_a_new_node() -> None:
@@ -52,7 +82,7 @@ async def test_menu_plans_the_chosen_action_and_uses_keys_toml(tmp_path: Path, k
 
 async def test_menu_runs_nothing_after_escape_in_readonly_mode_or_if_the_action_has_changed() -> None:
     async with console(overviews.database(), readonly=True) as ui:
-        await ui.press("full_stop", "enter")
+        await ui.press("full_stop", "S")
         ui.session.set_readonly(False)
         await ui.press("full_stop", "escape", "full_stop")
         await ui.become(overviews.with_services(DB, nodes=(replace(NODES[0], standby=True), *NODES[1:])))

@@ -12,9 +12,10 @@ from corotui.changes.quorum_device.request import Algorithm, AlgorithmNeededErro
 from corotui.cluster.events import Note
 from corotui.cluster.model import InstallMethod
 from corotui.console import background
+from corotui.console.dialogs.fields import FormFields
 from corotui.console.editor import Editor
 from corotui.console.keys import MAX_HINTS, KeyBinding, choose_hints, do_nothing
-from corotui.console.widgets import FormFields, MessageBar
+from corotui.console.widgets import MessageBar
 from corotui.engine.approve.refusal import Override, Refusal
 from corotui.engine.nodes.node_plan import KeyAction
 from corotui.engine.outcome import Outcome
@@ -575,9 +576,9 @@ async def test_form_keeps_values_when_the_focus_moves() -> None:
     async with console(console_states.empty()) as ui:
         await ui.press("a", "up", *"jump1", "down", *"root@10.0.0.7")
         assert "jump1" in ui.text
-        await ui.pilot.click(FormFields, offset=(20, 1))
+        await ui.pilot.click(FormFields, offset=(20, 2))
         await ui.press(*"a1")
-        await ui.pilot.click(FormFields, offset=(10, 1))
+        await ui.pilot.click(FormFields, offset=(11, 2))
         await ui.press("b", "enter")
         node = ui.workflow.state.cluster.nodes[0]
         assert (node.name, node.host, node.ssh.user, node.ssh.jump) == ("ba1", "10.0.0.7", "root", "jump1")

@@ -13,6 +13,6 @@ async def test_search_opens_page_at_matching_section_and_returns_to_matches() ->
         await ui.press(*"fenced", "enter")
         await ui.until(lambda: "corotui why db --node node2" in ui.text)
         await ui.press("escape")
-        assert "▸ A node was fenced" in ui.text
+        assert "▌A node was fenced" in ui.text
         await ui.press(*"zz", "enter")
         assert "No matches." in ui.text

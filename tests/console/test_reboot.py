@@ -58,7 +58,7 @@ async def test_reboot_runs_only_after_its_form_and_its_confirmation(keys, reques
 
 @pytest.mark.parametrize(
     ("field", "text"),
-    [("nodes", "node9"), ("nodes", ""), ("command", "a\x07"), ("check", "x" * 10_001), ("pause", "1"), ("report", "r")],
+    [("nodes", "node9"), ("nodes", ""), ("command", "a\x07"), ("check", "x" * 10_001), ("report", "r")],
     ids=lambda value: value[:9],
 )
 async def test_invalid_field_keeps_the_form_open_and_gets_the_focus(field: str, text: str) -> None:

@@ -70,6 +70,12 @@ class Console:
         await self._type(*keys)
         await self.settle()
 
+    async def click(self, text: str) -> None:
+        """Click the first place where the screen shows a text."""
+        y = next(number for number, line in enumerate(self.lines) if text in line)
+        await self.pilot.click(offset=(self.lines[y].index(text), y))
+        await self.settle()
+
     async def _type(self, *keys: str) -> None:
         for key in keys:
             self.app.post_message(_key_event(key))

@@ -1,65 +1,72 @@
-"""The menu of the actions for the selected item, the cluster and the screen."""
+"""The menu of the actions for the selected item, the screen and the cluster."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from textual import events
 
-from corotui.console.dialogs.base import Dialog
+from corotui.console.dialogs.picking import PickDialog
 from corotui.console.keys import LETTERS, NO_KEY, KeyBinding, KeyScope, display_key
-from corotui.console.render.layout import RenderContext, Row, StyledLine, faint
-
-_KEY_WIDTH = len("Space ")
+from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, mark
 
 
-class ActionMenu(Dialog[KeyBinding | None]):
-    """Returns the action that the operator chooses with Enter, or with the action's own key."""
+class ActionMenu(PickDialog[KeyBinding | None]):
+    """Returns the action that the operator chooses with Enter, a click, or the action's own key."""
 
-    AUTO_FOCUS = "RowList"
+    max_width = 90
 
-    def __init__(self, keys: Sequence[KeyBinding], selection: str, screen: str) -> None:
-        """`selection` and `screen` are the headings of the actions for the selected item and for the screen."""
-        super().__init__("Actions", {"esc": "back", "enter": "select"})
-        self._headings = {KeyScope.SELECTION: selection, KeyScope.CLUSTER: "Cluster", KeyScope.SCREEN: screen}
-        self.offered = self._listed(keys)
-        self.rows.can_focus = True
+    def __init__(
+        self, keys: Sequence[KeyBinding], selection: str, screen: str, *, refusal: str, passing: Collection[str]
+    ) -> None:
+        """`selection` and `screen` are the headings of the actions for the selected item and for the screen.
 
-    def _listed(self, keys: Sequence[KeyBinding]) -> list[KeyBinding]:
-        return [key for key in keys if key.scope in self._headings and key.key not in ("enter", "escape")]
+        `refusal` is why no change can start. A disabled action is listed only if its reason is one of `passing`.
+        """
+        super().__init__("Actions")
+        self._headings = {KeyScope.SELECTION: selection, KeyScope.SCREEN: screen, KeyScope.CLUSTER: "Cluster"}
+        self._refusal = refusal
+        self._keys = [key for key in keys if key.scope in self._headings and key.key not in ("enter", "escape")]
+        self.offered = [key for key in self._keys if key.disabled_reason in ("", *passing)]
 
-    def update_reasons(self, keys: Sequence[KeyBinding]) -> None:
+    def update_reasons(self, keys: Sequence[KeyBinding], refusal: str) -> None:
         """Show why each action is disabled now. The entries stay the same, so that none changes under the cursor."""
-        current = {(key.key, key.label): key for key in self._listed(keys)}
+        current = {(key.key, key.label): key for key in keys}
         self.offered = [current.get((key.key, key.label), key) for key in self.offered]
+        self._refusal = refusal
         self.update_content()
 
     def body(self, context: RenderContext) -> Sequence[Row]:
+        return context.text(self._refusal, first=mark("needs")) if self._refusal else ()
+
+    def entries(self, context: RenderContext) -> Sequence[Row]:
         rows = []
         for scope, heading in self._headings.items():
             keys = [key for key in self.offered if key.scope is scope]
             if keys:
-                rows.append(Row(StyledLine((heading, "strong"))))
+                rows.append(Row(context.rule(heading)))
             rows += [Row(self._render_action(key).truncate(context.width), key.key) for key in keys]
         return rows or context.note("This screen has no actions now.")
 
+    def _display_key(self, key: KeyBinding) -> str:
+        return "" if key.shown_key == NO_KEY else display_key(key.shown_key, ascii=self.style_context.ascii)
+
     def _render_action(self, key: KeyBinding) -> StyledLine:
-        shown = "" if key.shown_key == NO_KEY else display_key(key.shown_key, ascii=self.style_context.ascii)
-        label_width = max(len(other.label) for other in self.offered) + 2
-        line = StyledLine(" ", (f"{shown} ".ljust(_KEY_WIDTH), "key"), key.label.ljust(label_width))
-        if key.disabled_reason:
-            return StyledLine(line, key.disabled_reason).styled("context")
-        return StyledLine(line, faint(key.help or LETTERS.get(key.key, "")))
+        key_width = max(len(self._display_key(other)) for other in self.offered) + 2
+        label_width = max(StyledLine(other.label).width for other in self.offered) + 2
+        shown_key = StyledLine((self._display_key(key), "key")).pad(key_width)
+        about = key.help or LETTERS.get(key.key, "")
+        if key.disabled_reason not in ("", self._refusal):
+            about = key.disabled_reason
+        line = StyledLine(" ", shown_key, StyledLine(key.label).pad(label_width), faint(about))
+        return line.styled("context") if key.disabled_reason else line
 
     def on_key(self, event: events.Key) -> None:
-        pressed = next((key for key in self.offered if key.shown_key == event.key), None)
-        if event.key == "enter":
-            self.choose("enter")
-        elif pressed is not None:
+        """The key of an omitted action closes the menu too, so that the screen shows why it does not apply."""
+        pressed = next((key for key in self._keys if key.shown_key == event.key), None)
+        if pressed is not None:
+            event.stop()
+            event.prevent_default()
             self.answer(pressed)
-        else:
-            return
-        event.stop()
-        event.prevent_default()
 
     def choose(self, key: str) -> None:
-        selected = next((action for action in self.offered if action.key == self.rows.selected), None)
+        selected = next((action for action in self.offered if action.key == self.pick_list.selected), None)
         self.answer(selected if key == "enter" else None)

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Sequence
+from pathlib import Path
 from typing import ClassVar
 
 from textual import events
@@ -24,7 +25,6 @@ PAUSE = 0.5  # seconds without a key press before an unexpected dialog accepts i
 LINE_PAUSE = 3.0  # the pause after an unfinished line, so that the rest of a password is not sent on its own
 _INPUT_IGNORED = "Your input was ignored because this prompt had just opened."
 _FRAME_HEIGHT = 5  # lines of the border, the notice, the buttons, and the header behind the dialog
-_MAX_WIDTH = 100  # cells with the border, as in the stylesheet
 _FRAME_WIDTH = 4  # cells of the border, the cursor and the scrollbar
 
 
@@ -32,6 +32,7 @@ class Dialog[T](ConsolePart, ModalScreen[T]):
     """A dialog with a body, fields and buttons. Subclasses define them and turn the chosen button into a result."""
 
     AUTO_FOCUS = "KeyButton"
+    CSS_PATH = Path(__file__).parents[1] / "dialogs.tcss"
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("escape,ctrl+c,ctrl+q", "decline", show=False, priority=True),
         Binding("up,k", "scroll_body(-1)", show=False),
@@ -39,6 +40,9 @@ class Dialog[T](ConsolePart, ModalScreen[T]):
         Binding("pageup", "scroll_body(-10)", show=False),
         Binding("pagedown", "scroll_body(10)", show=False),
     ]
+
+    max_width = 100
+    """The cells that the dialog takes on a wide screen, with its border."""
 
     def __init__(self, heading: str, buttons: Buttons) -> None:
         """Create the dialog. The first of `buttons` is the default, and must be safe to choose by accident."""
@@ -88,6 +92,7 @@ class Dialog[T](ConsolePart, ModalScreen[T]):
 
     def compose(self) -> ComposeResult:
         self._sheet.disabled = self.is_unexpected
+        self._sheet.styles.max_width = self.max_width
         with self._sheet:
             yield self.rows
             yield from self.fields()
@@ -136,15 +141,20 @@ class Dialog[T](ConsolePart, ModalScreen[T]):
         self.update_content()
 
     @property
+    def inner_height(self) -> int:
+        """The lines that the screen has for the body and the fields."""
+        return max(0, self.app.size.height - _FRAME_HEIGHT)
+
+    @property
     def max_body_height(self) -> int:
         """The number of rows of the dialog's body that are visible without scrolling."""
         fields_height = sum(max(1, widget.size.height) for widget in self.query(".field"))
-        return max(0, self.app.size.height - fields_height - _FRAME_HEIGHT)
+        return max(0, self.inner_height - fields_height)
 
     @property
     def body_context(self) -> RenderContext:
         """The context for rows that span the dialog."""
-        width = min(self.app.size.width, _MAX_WIDTH)
+        width = min(self.app.size.width, self.max_width)
         return self.style_context.render_context(max(8, width - _FRAME_WIDTH))
 
     def update_content(self) -> None:

@@ -8,8 +8,8 @@ from corotui.cluster.phrasing import format_clock
 from corotui.cluster.text import display_width
 from corotui.console.dialogs.approval import render_command
 from corotui.console.dialogs.base import Dialog
+from corotui.console.dialogs.fields import FormFields
 from corotui.console.render.layout import BLANK_ROW, RenderContext, Row, mark
-from corotui.console.widgets import FormFields
 from corotui.errors import CorotuiError
 from corotui.monitor.services.check_examples import CheckExample
 from corotui.monitor.services.check_result import CheckOutcome, ServiceCheckResult

@@ -5,8 +5,8 @@ from collections.abc import Callable, MutableMapping
 from corotui.changes.failover_test.model import FailoverCase, FailoverRequest
 from corotui.cluster.option_values import parse_seconds, parse_ticket
 from corotui.cluster.phrasing import format_list
+from corotui.console.dialogs.fields import FormFields
 from corotui.console.dialogs.run_form import PROBE_HINTS, REPORT_HINTS, RunForm
-from corotui.console.widgets import FormFields
 from corotui.engine.cycle.remote_nodes import describe_untested_remotes
 from corotui.workflow.state import WorkflowState
 

@@ -9,9 +9,9 @@ from textual.binding import Binding, BindingType
 from corotui.changes.fence_devices.form import FenceForm, FormField, FormProblem, FormProblemKind
 from corotui.changes.fence_devices.requests import AddDevicesRequest, FieldKey
 from corotui.classes import dataclass
+from corotui.console.dialogs.fields import SECRET_ENTERED, FormFields
 from corotui.console.dialogs.forms import Form
 from corotui.console.render.layout import BLANK_ROW, RenderContext, Row
-from corotui.console.widgets import SECRET_ENTERED, FormFields
 from corotui.ssh.prompts import Secret
 
 NAME, SURVIVOR = "device name", "surviving node"
@@ -96,6 +96,8 @@ class FenceDeviceForm(Form):
     """Prompts for the parameters of an agent's devices. Passwords are masked, and never filled in again."""
 
     BINDINGS: ClassVar[list[BindingType]] = [Binding(_SPLIT_KEY, "toggle_per_node", show=False)]
+
+    body_room = 6
 
     def __init__(
         self, draft: FenceDraft, submit: Callable[[], object], *, problem: str = "", focus: FieldKey | None = None

@@ -6,20 +6,25 @@ from pathlib import Path
 from textual.widget import Widget
 
 from corotui.console.dialogs.base import Dialog
+from corotui.console.dialogs.fields import YES, FormFields
 from corotui.console.render.layout import (
     RenderContext,
     Row,
     mark,
 )
-from corotui.console.widgets import FormFields
 from corotui.directory.hosts import unused_directory
 from corotui.errors import CorotuiError, UsageError
+
+_GAP = 1  # lines above the fields, as in the stylesheet
 
 
 class Form(Dialog[None]):
     """A dialog with input fields. If the input is invalid, the form shows the error and stays open."""
 
     AUTO_FOCUS = "Input"
+
+    body_room = 4
+    """The lines that several fields leave for the text or an error."""
 
     def __init__(
         self, heading: str, text: str, button: str, form: FormFields, accept: Callable[[Mapping[str, str]], object]
@@ -35,12 +40,25 @@ class Form(Dialog[None]):
         """The error message that the form shows, or "" if there is no error."""
         self.form = form
         self._accept = accept
+        self._fields_height = 0
 
     def body(self, context: RenderContext) -> Sequence[Row]:
         return context.text(self.problem, first=mark("needs")) if self.problem else context.note(self.text)
 
     def fields(self) -> Sequence[Widget]:
         return [self.form]
+
+    @property
+    def max_body_height(self) -> int:
+        return max(0, self.inner_height - _GAP - self._fields_height)
+
+    def update_content(self) -> None:
+        """The fields leave room for an error, so that they keep their spacing when one appears."""
+        self._fields_height = self.form.fit_into(self.inner_height - _GAP - self.body_room)
+        super().update_content()
+
+    def on_form_fields_submitted(self) -> None:
+        self.choose("enter")
 
     def choose(self, key: str) -> None:
         try:
@@ -57,11 +75,8 @@ class Form(Dialog[None]):
         return UsageError(problem, changed="")
 
     def is_yes(self, field: str) -> bool:
-        """Return the value of a field for yes or no, which may be empty for no. Raises UsageError."""
-        value = self.form.values[field].lower()
-        if value not in ("yes", "no", "y", "n", ""):
-            raise self.refuse(field, f'"{field}" must be yes or no.')
-        return value in ("yes", "y")
+        """True if a checkbox is checked."""
+        return self.form.values[field] == YES
 
 
 def typed_directory(text: str, here: Path) -> Path:

@@ -4,8 +4,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-from textual.widgets import Input
-
 from corotui.cluster.suggestions import NO_TARGET
 from corotui.console.dialogs.base import Dialog
 from corotui.console.dialogs.palette import PaletteDialog
@@ -18,13 +16,15 @@ from corotui.manual import ManualSection, page_names, read_page, read_topic, sea
 class ManualSearchDialog(PaletteDialog):
     """Lists the pages of the manual, or the sections that contain the typed words."""
 
-    def __init__(self) -> None:
-        super().__init__(self._find(""), "a page, or words such as: database is down", heading="Manual")
+    max_width = 100
 
-    def _find(self, query: str) -> list[Entry]:
-        if query:
-            sections = read_topic(query)[:1]
-            sections += [match.section for match in search_manual(query)]
+    def __init__(self) -> None:
+        super().__init__(self.find(""), "a page, or words such as: database is down", heading="Manual")
+
+    def find(self, typed: str) -> list[Entry]:
+        if typed:
+            sections = read_topic(typed)[:1]
+            sections += [match.section for match in search_manual(typed)]
         else:
             sections = [read_page(page)[0] for page in page_names()]
         return [Entry(section.title, section.page, partial(self._open, section)) for section in dict.fromkeys(sections)]
@@ -32,18 +32,9 @@ class ManualSearchDialog(PaletteDialog):
     def _open(self, section: ManualSection) -> None:
         self.console_app.open_dialog(ManualPageDialog(section))
 
-    def on_input_changed(self, event: Input.Changed) -> None:
-        event.prevent_default()  # the palette's handler would search only the titles
-        self._found = self._find(event.value.strip())
-        self._index = 0
-        self.update_content()
-
-    def choose(self, key: str) -> None:
+    def run(self, entry: Entry) -> None:
         """Stay open behind the page, so that the operator can return to the matches."""
-        if key == "esc":
-            self.answer(None)
-        elif self._found:
-            self._found[self._index].run()
+        entry.run()
 
 
 class ManualPageDialog(Dialog[None]):

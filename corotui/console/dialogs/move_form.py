@@ -3,8 +3,8 @@
 from collections.abc import Callable, MutableMapping, Sequence
 
 from corotui.changes.actions.requests import MoveRequest
+from corotui.console.dialogs.fields import FormFields
 from corotui.console.dialogs.run_form import PROBE_HINTS, RunForm
-from corotui.console.widgets import FormFields
 
 _ANY_NODE = "choose the best node"  # no node can have this name
 _TEXT = "The probe measures the outage from this machine. Tab or ↓: next field. Space: switch the node."

@@ -13,9 +13,9 @@ from corotui.cluster.model import Node, Ssh, jump_fault, name_fault, name_from_h
 from corotui.cluster.node_list import NodeList, parse_node_list
 from corotui.cluster.phrasing import format_count
 from corotui.cluster.short_names import comparable_name
+from corotui.console.dialogs.fields import NO, YES, FormFields
 from corotui.console.dialogs.forms import Form
 from corotui.console.render.layout import RenderContext, Row, mark
-from corotui.console.widgets import YES_OR_NO, FormFields
 from corotui.errors import CorotuiError, HostKeyError, NodeUnreachableError, UsageError
 
 _THIS_MACHINE = ("localhost", "127.0.0.1", "::1")
@@ -29,7 +29,7 @@ class NodeListForm(Form):
         "host": "user@host, localhost, a list such as db[1-3], or pasted lines",
         "name": "node name (default: the host)",
         "user": "ssh user (default: from ~/.ssh/config)",
-        "sudo": "yes to become root with sudo, otherwise no",
+        "sudo": "become root with sudo",
         "port": "ssh port (default: from ~/.ssh/config, or 22)",
         "key": "private key file (default: the usual keys and the agent)",
         "through": "jump host (default: none)",
@@ -55,15 +55,15 @@ class NodeListForm(Form):
             "host": changed.host if changed else "",
             "name": changed.name if changed else "",
             "user": ssh.user or "",
-            "sudo": "yes" if ssh.sudo else "no",
+            "sudo": YES if ssh.sudo else NO,
             "port": str(ssh.port or ""),
             "key": ssh.key or "",
             "through": ssh.jump or "",
             **(draft or {}),
         }
         title = f"Edit the ssh settings of {changed.name}" if changed else title
-        text = "Tab or ↓: next field. Space: switch sudo. Enter: save. Esc: cancel."
-        fields = FormFields(self.HINTS, values, multiline=("host",), choices={"sudo": YES_OR_NO, _ALL: YES_OR_NO})
+        text = "Only the host is required. Tab or ↓: next field. Space: check a box."
+        fields = FormFields(self.HINTS, values, multiline=("host",), checkboxes=("sudo", _ALL))
         super().__init__(title, text, "save", fields, lambda values: save(self._parse(values)))
         self._changed = changed
         self._preview: NodeList | None = None
@@ -194,20 +194,20 @@ class NodeForm(NodeListForm):
 class EditNodeForm(NodeListForm):
     """The form for a node of cluster.toml."""
 
-    HINTS: ClassVar = NodeForm.HINTS | {_ALL: "yes to make the same ssh changes on the other nodes"}
+    HINTS: ClassVar = NodeForm.HINTS | {_ALL: "make the same ssh changes on the other nodes"}
 
     def __init__(self, save: Callable[[Node, bool], object], node: Node, *, is_member: bool) -> None:
         """`save` receives the node, and True if its changes apply to all nodes.
 
         A default name follows the host, unless the node is a member, whose name only a rollout can change.
         """
-        draft = {_ALL: "no"}
+        draft = {}
         if _has_default_name(node) and not is_member:
             draft["name"] = ""
         super().__init__(lambda listed: save(listed.only().node, self.is_yes(_ALL)), changed=node, draft=draft)
         self.text = (
-            'Tab or ↓: next field. Space: yes or no. With "all nodes", your changes of user, sudo, port, key and jump '
-            "host also apply to the other nodes."
+            'Tab or ↓: next field. Space: check a box. With "all nodes", your changes of user, sudo, port, key and '
+            "jump host also apply to the other nodes."
         )
 
 

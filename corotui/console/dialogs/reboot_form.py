@@ -5,8 +5,8 @@ from typing import Final
 
 from corotui.changes.reboot.model import RebootRequest
 from corotui.cluster.option_values import parse_seconds, parse_ticket
+from corotui.console.dialogs.fields import FormFields
 from corotui.console.dialogs.run_form import PROBE_HINTS, REPORT_HINTS, RunForm
-from corotui.console.widgets import YES_OR_NO, FormFields
 from corotui.engine.cycle.remote_nodes import describe_unpatched_remotes
 from corotui.workflow.state import WorkflowState
 
@@ -16,15 +16,12 @@ _HINTS = {
     "nodes": "node names, separated by commas",
     "command": "optional; runs as root on each node before its reboot",
     "check": "optional; must succeed on all nodes before each reboot",
-    "if needed": "yes to reboot only the nodes that require it",
-    "pause": "yes to prompt between nodes",
+    "if needed": "reboot a node only if its distribution requires that",
+    "pause": "prompt between nodes",
     **REPORT_HINTS,
     **PROBE_HINTS,
 }
-_TEXT = (
-    'With "if needed", a node reboots only if its distribution requires that. "pause" prompts between nodes. '
-    "Tab or ↓: next field. Space: switch nodes, yes or no."
-)
+_TEXT = "Tab or ↓: next field. Space: switch the nodes, or check a box."
 
 
 class RebootForm(RunForm):
@@ -44,9 +41,14 @@ class RebootForm(RunForm):
         The node `selected` is the first alternative that Space offers.
         """
         names = sorted(state.node_names, key=lambda name: name != selected)
-        values = {"if needed": "no", "pause": "no", **draft, "nodes": nodes or ALL_NODES}
-        choices = {"nodes": (ALL_NODES, *names), "if needed": YES_OR_NO, "pause": YES_OR_NO}
-        fields = FormFields(_HINTS, values, multiline=("command", "check", "probe command"), choices=choices)
+        values = {**draft, "nodes": nodes or ALL_NODES}
+        fields = FormFields(
+            _HINTS,
+            values,
+            multiline=("command", "check", "probe command"),
+            choices={"nodes": (ALL_NODES, *names)},
+            checkboxes=("if needed", "pause"),
+        )
         super().__init__("Patch and reboot nodes", _TEXT, "show the plan", fields, lambda _: start(self._parse()))
         self.state = state
         self.draft = draft

@@ -4,14 +4,15 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 
-from textual import events
 from textual.widget import Widget
 
 from corotui.cluster.model import Install, InstallMethod, sha256_fault
-from corotui.console.dialogs.base import Dialog, Sheet
+from corotui.console.dialogs.base import Sheet
+from corotui.console.dialogs.fields import FormFields
 from corotui.console.dialogs.forms import Form
+from corotui.console.dialogs.picking import PickDialog
 from corotui.console.render.layout import RenderContext, Row, faint, mark, sections
-from corotui.console.widgets import FormFields, RowList
+from corotui.console.widgets import RowList
 from corotui.errors import UsageError
 from corotui.setup.source.archives import UnverifiedArchive
 from corotui.setup.source.releases import (
@@ -38,27 +39,31 @@ def checksum_source(release: Release) -> str:
     return "entered or confirmed by you"
 
 
-class ReleaseList(Dialog[str]):
+class ReleaseList(PickDialog[str]):
     """Returns the chosen corosync version, or "" if the operator cancels."""
 
-    AUTO_FOCUS = "RowList"
+    max_width = 90
 
     def __init__(self, install: Install) -> None:
-        super().__init__("Choose a corosync release", {"esc": "cancel", "enter": "choose"})
+        super().__init__("Choose a corosync release", back="cancel", button="choose")
         self._releases = {release.version: release for release in selectable_releases(install)}
         self._current = version_to_build(install)
         self._details = RowList(focusable=False)
         self._details.styles.height = _DETAIL_LINES
-        self.rows.can_focus = True
 
-    @property
-    def max_body_height(self) -> int:
-        return max(2, super().max_body_height - _DETAIL_LINES + 1)
+    def list_height(self, room: int) -> int:
+        return super().list_height(max(2, room - _DETAIL_LINES))
 
     def fields(self) -> Sequence[Widget]:
-        return [self._details]
+        return [self.pick_list, self._details]
 
     def body(self, context: RenderContext) -> Sequence[Row]:
+        return self._render_table(context)[:1]
+
+    def entries(self, context: RenderContext) -> Sequence[Row]:
+        return self._render_table(context)[1:]
+
+    def _render_table(self, context: RenderContext) -> list[Row]:
         manifest = read_manifest()
         lines = []
         for version, release in self._releases.items():
@@ -72,15 +77,16 @@ class ReleaseList(Dialog[str]):
         return context.table(("release", "fixes", "vulnerabilities", "features"), lines, self._releases)
 
     def on_mount(self) -> None:
-        self.call_after_refresh(self.rows.select, self._current)
+        self.update_content()
+        self.pick_list.select(self._current)
 
-    def on_row_list_moved(self) -> None:
+    def on_option_list_option_highlighted(self) -> None:
         self.update_content()
 
     def update_content(self) -> None:
         super().update_content()
         context = self.body_context
-        release = self._releases[str(self.rows.selected)]
+        release = self._releases[str(self.pick_list.selected)]
         rows = [Row(context.rule(release.label))]
         if series := read_manifest().series_of(release):
             rows += context.text(series.description)
@@ -94,14 +100,8 @@ class ReleaseList(Dialog[str]):
         rows.append(Row(faint(f"Checksum: {checksum_source(release)}.").truncate(context.width)))
         self._details.set_rows(rows)
 
-    def on_key(self, event: events.Key) -> None:
-        if event.key == "enter" and self.rows.has_focus:
-            event.stop()
-            event.prevent_default()
-            self.choose("enter")
-
     def choose(self, key: str) -> None:
-        self.answer(str(self.rows.selected) if key == "enter" else "")
+        self.answer(str(self.pick_list.selected) if key == "enter" else "")
 
 
 class SourceForm(Form):

@@ -10,6 +10,7 @@ from textual.widget import Widget
 
 from corotui.cluster.phrasing import format_datetime
 from corotui.console.dialogs.base import Sheet
+from corotui.console.dialogs.fields import FormFields
 from corotui.console.dialogs.forms import Form
 from corotui.console.keys import KeyBinding
 from corotui.console.looking import focus_of_row, looking_keys
@@ -23,7 +24,7 @@ from corotui.console.render.incidents import (
 )
 from corotui.console.render.layout import RenderContext, Row, StyledLine
 from corotui.console.session import Session
-from corotui.console.widgets import FormFields, StatusLine
+from corotui.console.widgets import StatusLine
 from corotui.diagnosis.incidents import text
 from corotui.diagnosis.incidents.model import Incident, IncidentReport, TimelineEntry
 from corotui.diagnosis.incidents.present_state import present_of

@@ -6,12 +6,12 @@ from functools import partial
 from textual.widgets import Input
 
 from corotui.cluster.finding import Finding
+from corotui.console.dialogs.fields import FormFields
 from corotui.console.dialogs.forms import Form
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.panes.base import StepPane
 from corotui.console.render.layout import RenderContext, Row
 from corotui.console.render.network import name_warnings, render_network
-from corotui.console.widgets import FormFields
 from corotui.errors import UsageError
 from corotui.stack.facts.model import IpNetwork
 from corotui.workflow.link_selection import validate_link_input

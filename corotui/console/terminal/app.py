@@ -286,7 +286,7 @@ class ConsoleApp(ErrorBarrier, App[int]):
         if not isinstance(update, LayoutUpdate):
             update = self.screen._compositor.render_update(full=True, screen_stack=self._background_screens)
             assert isinstance(update, LayoutUpdate)
-        return [Strip.join(line) for line in update.strips]
+        return [self.style_context.restrict(Strip.join(line)) for line in update.strips]
 
     def _display(self, screen: Screen[Any], renderable: RenderableType | None) -> None:  # Any: as in Textual
         """Override Textual's only output path to write the difference from the last frame instead of whole widgets.
