@@ -16,6 +16,8 @@ class HelpTopic:
     """The corotui commands that do the same as the screen."""
     node_commands: tuple[str, ...]
     """The commands that an operator would run on a node to do the same without corotui."""
+    has_picture: bool = False
+    """True if the screen draws the ring, whose marks the help then explains."""
 
 
 TOPICS = (
@@ -87,12 +89,13 @@ TOPICS = (
     ),
     HelpTopic(
         "Overview",
-        about="Shows the worst problems, the nodes with their links, each service on each node, and the latest events. "
+        about="Shows the worst problem, a picture of the ring, each service on each node, and the latest events. "
         'With Pacemaker, the number after "primary" or "standby" is the promotion score, and "2×" is a fail count.',
         why="A service can be up although no other node could take it over. The overview shows both. Only a check, "
         "which H adds, tests whether clients can use it.",
         commands=("corotui status", "corotui watch", "corotui reboot"),
         node_commands=("crm_mon -1Afr", "corosync-quorumtool", "ha-manager status"),
+        has_picture=True,
     ),
     HelpTopic(
         "Details",
@@ -118,6 +121,7 @@ TOPICS = (
         why="Nodes can disagree about the membership. Only the reports of all nodes together reveal that.",
         commands=("corotui status", "corotui watch --logs", "corotui history --at 03:12"),
         node_commands=("corosync-quorumtool", "corosync-cfgtool -n", "journalctl -u corosync"),
+        has_picture=True,
     ),
     HelpTopic(
         "Doctor",

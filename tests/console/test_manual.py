@@ -16,3 +16,11 @@ async def test_search_opens_page_at_matching_section_and_returns_to_matches() ->
         assert "▌A node was fenced" in ui.text
         await ui.press(*"zz", "enter")
         assert "No matches." in ui.text
+
+
+async def test_page_colors_inline_code() -> None:
+    async with console(console_states.ring()) as ui:
+        await ui.press("colon", *"man looking-closer", "enter")
+        pieces = [piece for row in ui.app.screen.rows.rows for piece in row.line.pieces]
+        assert ("corotui doctor db", "accent") in pieces
+        assert ("Use these steps if the doctor shows what has failed, but not why:", "") in pieces

@@ -1,6 +1,7 @@
 """The help that `?` opens, and the glossary."""
 
 from collections.abc import Collection, Sequence
+from functools import partial
 
 from corotui.console.dialogs.base import Dialog
 from corotui.console.help_topics import HelpTopic
@@ -9,6 +10,8 @@ from corotui.console.keys import LETTERS, KeyBinding, KeyScope, display_key
 from corotui.console.navigation import TABS
 from corotui.console.render.layout import (
     GLYPHS,
+    WIDE,
+    Piece,
     RenderContext,
     Row,
     StyledLine,
@@ -44,6 +47,18 @@ _MEANINGS = {
     "partly": "partial or in progress",
 }
 """The meaning of each state's glyph, as shown in the help."""
+_PICTURE_MARKS: Sequence[tuple[Piece, str]] = (
+    (GLYPHS["up"], "A healthy node. DC marks the node that coordinates the services."),
+    (("━┷━", "verified"), "A link, with a branch to each node that it connects."),
+    (GLYPHS["error"], "At a name: the node has failed. On a link: the node reaches no other there."),
+    (GLYPHS["needs"], "At a name: the node needs attention. On a link: a path to it is down."),
+    (("╌╌╌", "broken"), "The link leads to no other node."),
+    (("┊", "broken"), "The gap between two partitions. The side with quorum comes first."),
+    (("◆", "verified"), "The quorum device, with a branch to each node that gets its vote."),
+    (("■", "verified"), "A vote that is present."),
+    (("□", "broken"), "A vote that is missing."),
+)
+_MARK_WIDTH = 5  # cells
 
 
 class HelpDialog(Dialog[None]):
@@ -51,6 +66,8 @@ class HelpDialog(Dialog[None]):
 
     The help lists the keys, then any notices about keys.toml, then the explanation of the screen.
     """
+
+    max_width = 140
 
     def __init__(
         self, topic: HelpTopic, screen: str, own_keys: Sequence[KeyBinding], global_keys: Sequence[KeyBinding]
@@ -80,7 +97,8 @@ class HelpDialog(Dialog[None]):
         return sections(
             keys,
             notices,
-            _render_texts(explanation.items(), context),
+            [Row(context.rule("About this screen")), *_render_texts(explanation.items(), context)],
+            _render_picture_marks(context) if topic.has_picture else [],
             key_details,
             self._render_action_names(context),
             context.note(glyphs) + context.note("In most terminals, dragging with Shift held selects text."),
@@ -103,14 +121,30 @@ class HelpDialog(Dialog[None]):
         rows: list[Row] = []
         explained: Sequence[str] = ()
         for explained in (list(groups), own, []):
-            rows = []
-            for heading, keys in groups.items():
-                render = self._render_keys if heading in explained else self._render_key_grid
-                rows += [Row(StyledLine((heading, "strong"))), *render(keys, context)]
+            rows = self._render_columns(context, explained)
             if len(rows) <= height:
                 break
-        details = [self._render_keys(keys, context) for heading, keys in groups.items() if heading not in explained]
-        return rows, sections(*details)
+        omitted = [heading for heading in groups if heading not in explained]
+        return rows, self._render_groups(omitted, omitted, context)
+
+    def _render_columns(self, context: RenderContext, explained: Sequence[str]) -> list[Row]:
+        """Return all groups. A wide dialog has two columns of about the same height."""
+        headings = list(self._groups)
+        if context.width < WIDE:
+            return self._render_groups(headings, explained, context)
+        heights = [len(self._groups[heading]) for heading in headings]
+        split = min(range(1, len(headings) + 1), key=lambda count: max(sum(heights[:count]), sum(heights[count:])))
+        left = partial(self._render_groups, headings[:split], explained)
+        right = partial(self._render_groups, headings[split:], explained)
+        return context.side_by_side(left, right)
+
+    def _render_groups(self, headings: Sequence[str], explained: Sequence[str], context: RenderContext) -> list[Row]:
+        groups = self._groups
+        rows = []
+        for heading in headings:
+            render = self._render_keys if heading in explained else self._render_key_grid
+            rows += [Row(context.rule(heading)), *render(groups[heading], context)]
+        return rows
 
     def _display_key(self, key: KeyBinding) -> str:
         return display_key(key.shown_key, ascii=self.style_context.ascii)
@@ -155,6 +189,13 @@ class HelpDialog(Dialog[None]):
             self.console_app.open_dialog(ManualSearchDialog())
         else:
             self.answer(None)
+
+
+def _render_picture_marks(context: RenderContext) -> list[Row]:
+    rows = [Row(context.rule("The picture of the ring"))]
+    for glyph, meaning in _PICTURE_MARKS:
+        rows += context.text(meaning, first=StyledLine(glyph).pad(_MARK_WIDTH))
+    return rows
 
 
 def _render_texts(

@@ -7,7 +7,7 @@ from functools import partial
 from corotui.cluster.suggestions import NO_TARGET
 from corotui.console.dialogs.base import Dialog
 from corotui.console.dialogs.palette import PaletteDialog
-from corotui.console.render.layout import BLANK_ROW, RenderContext, Row
+from corotui.console.render.layout import BLANK_ROW, Piece, RenderContext, Row, StyledLine
 from corotui.console.render.manual import render_section
 from corotui.console.search import Entry
 from corotui.manual import ManualSection, page_names, read_page, read_topic, search_manual
@@ -38,7 +38,10 @@ class ManualSearchDialog(PaletteDialog):
 
 
 class ManualPageDialog(Dialog[None]):
-    """Shows a page of the manual, scrolled to one of its sections."""
+    """Shows a page of the manual, scrolled to one of its sections.
+
+    Textual's `Markdown` mounts a widget for each paragraph and table cell, which takes up to 1.5 s for a page.
+    """
 
     def __init__(self, section: ManualSection) -> None:
         super().__init__(f"Manual: {section.page}", {"q": "back"})
@@ -51,9 +54,10 @@ class ManualPageDialog(Dialog[None]):
         for section in read_page(self._section.page):
             if section == self._section:
                 self._section_row = len(rows)
-            rows += context.text(section.title, style="strong")
+            rows.append(Row(context.rule(section.title)))
             rows.append(BLANK_ROW)
-            rows += context.text(*render_section(section, context.measure).splitlines(), indent=8)
+            text = context.text(*render_section(section, context.measure).splitlines(), indent=8)
+            rows += _highlight_code(text)
             rows.append(BLANK_ROW)
         return rows
 
@@ -62,6 +66,23 @@ class ManualPageDialog(Dialog[None]):
 
     def choose(self, key: str) -> None:
         self.answer(None)
+
+
+def _highlight_code(rows: Sequence[Row]) -> list[Row]:
+    """Color the text between backticks, which may continue in the next row of its paragraph."""
+    highlighted = []
+    is_code = False
+    for row in rows:
+        pieces: list[Piece] = []
+        for number, part in enumerate(row.line.plain.split("`")):
+            if number:
+                pieces.append(("`", "context"))
+                is_code = not is_code
+            pieces.append((part, "accent" if is_code else ""))
+        if not row.line.width:
+            is_code = False
+        highlighted.append(Row(StyledLine(*pieces)))
+    return highlighted
 
 
 def manual_dialog(topic: str) -> Dialog[None]:
