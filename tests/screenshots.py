@@ -187,7 +187,7 @@ async def take_list(folder: Path) -> None:
         app = ConsoleApp(StyleContext())
         app.home = GivenList(app, Path(home), Path(home))
         app.home.seen.update(seen)
-        async with app.run_test(size=(SIZE[0], 12)) as pilot:
+        async with app.run_test(size=SIZE) as pilot:
             await pilot.pause(0.5)
             save(app, folder / "clusters.svg")
 
@@ -393,7 +393,7 @@ async def open_camera(directory: Path, folder: Path) -> AsyncIterator[Camera]:
     workflow, prompter = load_workflow(str(directory))
     app = ConsoleApp(StyleContext())
     session = app.session = Session(app, workflow, prompter, MainScreen)
-    async with app.run_test(size=SIZE) as pilot:
+    async with app.run_test(size=SIZE, notifications=True) as pilot:
         await pilot.pause(0.5)
         yield Camera(app, pilot, folder)
         app.detach()

@@ -1,21 +1,22 @@
 """The cluster list, which shows the status of each known cluster. An opened cluster is displayed on top of it."""
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import aclosing
 from functools import partial
 from pathlib import Path
 
 from textual import events
 from textual.app import ComposeResult
+from textual.containers import Horizontal
+from textual.geometry import Size
 from textual.screen import Screen
 
-from corotui.cluster.finding import Severity
 from corotui.cluster.model import Node
-from corotui.cluster.phrasing import format_clock, format_count
 from corotui.console.app import load_workflow, run_to_completion
 from corotui.console.background import BackgroundTasks
-from corotui.console.controls import Panel
+from corotui.console.cluster_table import ClusterTable
+from corotui.console.controls import BORDERS, DetailsPanel, KeyButtons, Panel
 from corotui.console.dialogs.fields import FormFields
 from corotui.console.dialogs.forms import Form, typed_directory
 from corotui.console.dialogs.prompter import ConsolePrompter
@@ -23,7 +24,15 @@ from corotui.console.help_topics import help_topic
 from corotui.console.keymap.actions import CLUSTER_LIST
 from corotui.console.keys import KeyBinding, default_key, with_own_keys
 from corotui.console.main_screen import MainScreen
-from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, mark, sections, spread
+from corotui.console.render.clusters import (
+    cluster_cells,
+    cluster_names,
+    render_cluster_details,
+    render_first_steps,
+    short_path,
+    summary_line,
+)
+from corotui.console.render.layout import StyledLine, faint
 from corotui.console.search import Entry
 from corotui.console.session import Session
 from corotui.console.style import terminal_style
@@ -40,94 +49,28 @@ lazy from corotui.ssh.prompts import NonInteractive
 lazy from corotui.workflow.clusters import ClusterOverview, adopt, survey
 lazy from corotui.workflow.new_directory import new_directory_path
 
-_MAX_NAME = 24  # cells
-_MIN_PATH_WIDTH = 76  # minimum list width, in cells, for showing directories
-_MIN_PATH = 12  # minimum width of a useful path, in cells
 _MAX_PATH = 40  # maximum length of a path in the palette
-_GAP = 2  # cells between the state and the directory
-_OLD_AFTER = 60.0  # seconds after which a status is shown with its age; polling many clusters takes half as long
+_BESIDE_WIDTH = 150  # cells from which the details are beside a long table
+_DETAILS_WIDTH = 70  # cells
+_BELOW_HEIGHT = 20  # lines from which the details are below the table
+_MIN_DETAILS = 11  # lines
+_TABLE_FRAME = BORDERS + 3  # lines of the border, the headings, a gap and the buttons
+_MARGINS = BORDERS + 2  # cells of a panel beside its rows
+_BUTTON_KEYS = ("enter", "n", "a", "r")
 _PAUSE = 15.0  # seconds between two polling rounds
 _SURVEY = "survey"  # name of the watch that polls the nodes
-_FIRST_STEPS = {
-    "t": "Take the tour: set up, break and repair a practice cluster.",
-    "p": "Start a practice cluster with three real nodes on this machine.",
-    "n": "Create a cluster directory for machines that you can reach over ssh.",
-    "a": "Adopt a running cluster by reading its configuration from one node.",
-}
 _NEW = "The directory stores the ssh settings and corosync.conf. No node will be changed."
 _READONLY = "This console is read-only. Start it without --readonly to create a cluster."
-
-
-def cluster_rows(
-    directories: Sequence[Path], seen: Mapping[Path, ClusterOverview], context: RenderContext
-) -> list[Row]:
-    """Return a row for each cluster directory, or instructions for getting started if there are no clusters."""
-    if not directories:
-        text = "No clusters yet. Each cluster has a directory with a cluster.toml. The nodes need only sshd."
-        steps = (context.text(what, first=StyledLine("  ", (key, "key"), "  ")) for key, what in _FIRST_STEPS.items())
-        return sections(context.note(text), [row for step in steps for row in step])
-    names = cluster_names(directories, seen)
-    width = min(_MAX_NAME, max(map(len, names.values())))
-    return [Row(_render_cluster(path, names[path], width, seen.get(path), context), path) for path in directories]
-
-
-def cluster_names(directories: Sequence[Path], seen: Mapping[Path, ClusterOverview]) -> dict[Path, str]:
-    """Return the name of each cluster. The directory name is used until the cluster has been polled."""
-    return {path: seen[path].name if path in seen else path.name for path in directories}
-
-
-def summary_line(
-    directories: Sequence[Path], seen: Mapping[Path, ClusterOverview], context: RenderContext
-) -> StyledLine:
-    """Return the header of the cluster list, with the number of clusters and the number that need attention."""
-    # `seen` can contain clusters that no longer exist.
-    answered = [seen[path] for path in directories if path in seen and not _is_old(seen[path], context)]
-    waiting = len(directories) - len(answered)
-    bad = sum(overview.severity in (Severity.ERROR, Severity.WARNING) for overview in answered)
-    left = StyledLine(" ", ("corotui", "strong"), f"  {format_count(len(directories), 'cluster')}")
-    if waiting:
-        return spread(left, faint(f"checking {waiting} "), context.width)
-    if not directories:
-        return left
-    needs = StyledLine((f"{bad} {'needs' if bad == 1 else 'need'} attention ", "broken"))
-    return spread(left, needs if bad else faint("no problems "), context.width)
-
-
-def _render_cluster(
-    path: Path, name: str, width: int, overview: ClusterOverview | None, context: RenderContext
-) -> StyledLine:
-    named = StyledLine(StyledLine(name).pad(width), "  ")
-    if overview is None:
-        line = StyledLine(mark("busy"), named, ("checking", "context"))
-    elif _is_old(overview, context):
-        line = StyledLine(mark("old"), named, f"{context.ago(overview.at)}: {overview.summary}")
-    else:
-        # Show a time instead of an age, which would change the screen every second.
-        checked_at = f"  at {format_clock(overview.at)}" if overview.ring or overview.error else ""
-        line = StyledLine(mark(overview.severity), named, overview.summary)
-        line = StyledLine(line.truncate(context.width - len(checked_at)), (checked_at, "context"))
-    available = context.width - line.width - _GAP
-    if context.width < _MIN_PATH_WIDTH or available < _MIN_PATH:
-        return line
-    return spread(line, faint(short_path(path, available)), context.width)
-
-
-def _is_old(overview: ClusterOverview, context: RenderContext) -> bool:
-    """True if a cluster's status is out of date, for example because another cluster was open or this machine slept."""
-    return context.now - overview.at >= _OLD_AFTER
-
-
-def short_path(path: Path, width: int) -> str:
-    """Return the path with ~ for the home directory, truncated on the left to `width` characters."""
-    home = Path.home()
-    text = f"~/{path.relative_to(home)}" if path != home and path.is_relative_to(home) else str(path)
-    return text if len(text) <= width else f"…{text[1 - width :]}"
 
 
 class ClusterListScreen(ConsolePart, Screen[None]):
     """The screen that lists all known clusters."""
 
-    AUTO_FOCUS = "RowList"
+    AUTO_FOCUS = "ClusterTable"
+    DEFAULT_CSS = """
+    ClusterListScreen > Horizontal { height: 1fr; }
+    ClusterListScreen > Horizontal.stacked { layout: vertical; }
+    """
 
     def __init__(
         self,
@@ -162,21 +105,25 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         """The background tasks that poll and import clusters."""
         # Keep references to the widgets, because a status can arrive while the screen is being removed.
         self._header = HeaderBar()
-        self._rows = RowList()
-        self._panel = Panel(self._rows)
+        self._table = ClusterTable()
+        self._first_steps = RowList(focusable=False)
+        self._buttons = KeyButtons(self.action_click_key)
+        self._panel = Panel(self._table, self._first_steps, self._buttons)
+        self._details = DetailsPanel()
+        self._panels = Horizontal(self._panel, self._details)
         self._message_bar = MessageBar()
         self._key_hints = KeyHints()
         self._command = CommandInput()
         reason = _READONLY if readonly else ""
         about_new = "create a cluster directory for machines that you can reach over ssh"
         new = partial(self._prompt_for_folder, self.create_cluster, _NEW)
-        filter_list = partial(self._command.open, "/", self._rows)
+        filter_list = partial(self._command.open, "/", self._table)
         about_adopt = "adopt a running cluster without changing it"
         keys = (
             KeyBinding(
                 "enter",
                 "open",
-                lambda: self._open(self._rows.selected) if self.directories else self.action_click_key("n"),
+                lambda: self._open(self._table.selected) if self.directories else self.action_click_key("n"),
                 "open the selected cluster; q returns to this list",
             ),
             KeyBinding("n", "new", new, about_new, reason),
@@ -199,7 +146,7 @@ class ClusterListScreen(ConsolePart, Screen[None]):
 
     def compose(self) -> ComposeResult:
         yield self._header
-        yield self._panel
+        yield self._panels
         yield self._message_bar
         yield self._key_hints
         yield self._command
@@ -217,21 +164,81 @@ class ClusterListScreen(ConsolePart, Screen[None]):
 
     def request_frame(self) -> None:
         """Redraw the cluster list with the latest status of each cluster."""
-        if self.is_attached:
-            width = self.app.size.width
-            self._header.show(summary_line(self.directories, self.seen, self.style_context.render_context(width)))
-            self._panel.show_title("Clusters")
-            context = self.style_context.render_context(width - 4)
-            self._rows.set_rows(cluster_rows(self.directories, self.seen, context))
-            self._key_hints.set_keys(self._keys if self.directories else self._keys[1:], self._always)
+        if not self.is_attached:
+            return
+        context = self.style_context.render_context(self.app.size.width)
+        self._header.show(summary_line(self.directories, self.seen, context))
+        self._key_hints.set_keys(self._keys if self.directories else self._keys[1:], self._always)
+        details = self._lay_out()
+        self._render_table(context.width - (details.width if details.width < context.width else 0))
+        self._render_details(details)
+
+    def _lay_out(self) -> Size:
+        """Put the details beside or below the table. Return their size, which is empty if there is no room."""
+        width = self.app.size.width
+        height = self.app.size.height - 2  # the header and the footer
+        details = Size(0, 0)
+        below = height - len(self.directories) - _TABLE_FRAME
+        if self.directories and width >= _BESIDE_WIDTH and below < _MIN_DETAILS:
+            details = Size(_DETAILS_WIDTH, height)
+        elif self.directories and height >= _BELOW_HEIGHT:
+            details = Size(width, max(_MIN_DETAILS, below))
+        is_stacked = details.width == width
+        self._panels.set_class(is_stacked, "stacked")
+        self._panel.styles.height = height - details.height if is_stacked else "1fr"
+        self._details.styles.width = details.width
+        self._details.display = bool(details)
+        return details
+
+    def _render_table(self, width: int) -> None:
+        has_clusters = bool(self.directories)
+        self._table.display = has_clusters
+        self._first_steps.display = not has_clusters
+        if not has_clusters:
+            self._first_steps.set_rows(render_first_steps(self.style_context.render_context(width - _MARGINS)))
+        elif self.focused is None:
+            self._table.focus()
+        context = self.style_context.render_context(width - BORDERS - 1)  # the scrollbar
+        self._table.show(*cluster_cells(self.directories, self.seen, context))
+        self._panel.show_title("Clusters", self._describe_filter())
+        buttons = [key for key in self._keys if key.key in _BUTTON_KEYS and not key.disabled_reason]
+        self._buttons.show_keys(buttons if has_clusters else (), width - _MARGINS)
+
+    def _describe_filter(self) -> StyledLine:
+        text = self._table.filter_text
+        if text and self._table.selected is None:
+            return StyledLine((f"No item matches “{text}”. Press Esc to clear the filter.", "needs"))
+        return faint(f"/{text}" if text else "")
+
+    def _render_details(self, size: Size) -> None:
+        path = self._table.selected
+        if path is None or not size:
+            self._details.show("Details", ())
+            return
+        context = self.style_context.render_context(size.width - _MARGINS)
+        rows = render_cluster_details(path, self.seen.get(path), context, size.height - BORDERS)
+        self._details.show(cluster_names([path], self.seen)[path], rows)
 
     def show_message(self, text: str) -> None:
         """Show a message above the footer."""
         self._message_bar.failure = text
 
+    def show_error(self, text: str) -> None:
+        self.show_message(text)
+
+    def on_data_table_row_highlighted(self) -> None:
+        self.request_frame()
+
+    def on_cluster_table_filtered(self) -> None:
+        self.request_frame()
+
+    def on_data_table_row_selected(self) -> None:
+        """Open the cluster after a click on the row that was already selected."""
+        self._open(self._table.selected)
+
     def _select(self, directory: Path) -> None:
         self.request_frame()
-        self._rows.select(directory.absolute())
+        self._table.select(directory.absolute())
 
     # Clusters
 
@@ -324,9 +331,9 @@ class ClusterListScreen(ConsolePart, Screen[None]):
     def on_key(self, event: events.Key) -> None:
         if self._command.display:
             return
-        if event.key == "escape" and self._rows.filter_text:
+        if event.key == "escape" and self._table.filter_text:
             event.stop()
-            self._rows.set_filter("")
+            self._table.set_filter("")
         elif event.key in ("ctrl+c", "escape"):
             event.stop()
             self.request_quit()
@@ -349,8 +356,8 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         self.practice = ("practice", *arguments)
         self.request_quit()
 
-    def _open(self, directory: object) -> None:
-        if isinstance(directory, Path):  # a filter can leave the list empty
+    def _open(self, directory: Path | None) -> None:
+        if directory is not None:  # a filter can leave the list empty
             self.app.call_later(self.open_cluster, directory)
 
     def _search(self) -> None:

@@ -41,6 +41,7 @@ from corotui.console.render.progress import describe_wait
 from corotui.console.session import READONLY_REASON, UNSAVED_REASON, Session
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.themes import remember_theme
+from corotui.console.toast import Toaster
 from corotui.console.widgets import CommandInput, HeaderBar, KeyHints, MessageBar, RowList, TabLine
 from corotui.workflow.state import FAILOVER_VIEW, Step, StepState, WorkflowState
 lazy from corotui.console.dialogs.action_menu import ActionMenu
@@ -50,6 +51,7 @@ lazy from corotui.console.dialogs.palette import PaletteDialog
 STEP_LIST_MIN_WIDTH = 70  # cells below which the step list is hidden
 STEP_LIST_MIN_WIDTH_WITH_TEXT = 140  # the same beside a `TextPane`
 _OLD_ERROR = 60.0  # seconds
+_TOAST_MIN_HEIGHT = 20  # lines below which a notification could reach the problem card
 LOG_MIN_HEIGHT = 14  # lines below which the log and the tabs are hidden
 
 
@@ -113,6 +115,7 @@ class MainScreen(ConsolePart, Screen[None]):
         """The message area above the activity log."""
         self._error = ("", 0.0)  # with the time at which it appeared
         self._notice: Notice | None = None
+        self._toast = Toaster(self)
         self._keymap_notice = MessageBar()  # separate, so that messages from background work cannot replace it
         self._log_panel = Panel(self.log_pane, id="log")
         self._tabs = TabLine()
@@ -275,6 +278,27 @@ class MainScreen(ConsolePart, Screen[None]):
         """Show a message until the next key press or a new problem. An empty text clears the message."""
         self._notice = Notice(text, self.console.state.ring, self.style_context.now()) if text else None
         self.message_bar.message = text
+        self._toast.hide()
+
+    def show_reply(self, text: str) -> None:
+        """Show the answer to a key as a notification, or in the message bar if that would hide something."""
+        self.show_message("")
+        if not (self._has_room_for_toast and self._toast.show(text)):
+            self.show_message(text)
+
+    @property
+    def _has_room_for_toast(self) -> bool:
+        """True if a notification covers only the last lines of the pane, and no error, log or dialog."""
+        if not self.is_active or self.app.size.height < _TOAST_MIN_HEIGHT or self.pane.is_typing:
+            return False
+        return self.pane.region.bottom == self.app.size.height - 1
+
+    def _move_toast_to_bar(self) -> None:
+        if self._toast.text:
+            self.show_message(self._toast.text)
+
+    def on_screen_suspend(self) -> None:
+        self._move_toast_to_bar()  # Textual would show it on top of the dialog
 
     def use_theme(self, name: str) -> None:
         """Switch to another theme, also for the next session."""
@@ -308,6 +332,7 @@ class MainScreen(ConsolePart, Screen[None]):
         self.console.open_dialog(self._menu, run)
 
     def on_resize(self) -> None:
+        self._move_toast_to_bar()
         self._apply_breakpoints()
         self.call_after_refresh(self.render_all)
 
@@ -349,6 +374,8 @@ class MainScreen(ConsolePart, Screen[None]):
         self._tabs.show_tabs(tabs)
         self._step_list.set_rows(render_step_list(state))
         self._render_change(state)
+        if any(bar.text for bar in (self.message_bar, self._deviations, self._wait)):
+            self._move_toast_to_bar()
         if self._notice is not None:
             self.message_bar.message = self._notice.current_text(state.ring, context.now)
         self.pane.update_content()

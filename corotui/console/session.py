@@ -65,6 +65,9 @@ class SessionView(Protocol):
     def show_message(self, text: str) -> None:
         """Show a message until the next key press. An empty text clears the message."""
 
+    def show_reply(self, text: str) -> None:
+        """Show the answer to a key, which may also disappear after there was time to read it."""
+
     @property
     def extra_pane(self) -> ExtraPane | None:
         """The pane that is shown in place of the current step."""
@@ -137,7 +140,7 @@ class Session:
         """The corosync log lines of all nodes. Empty until a screen starts following the logs."""
         state_dir = workflow.directory.state_dir if save is None else user_state_folder()
         self.background = BackgroundTasks(
-            partial(self.show_message, kind="bad"),
+            self.show_error,
             state_dir / "console.log",
             partial(workflow.busy, "loading"),
             prompter.skipped_sudo.clear,
@@ -376,13 +379,21 @@ class Session:
         self.readonly = readonly
         self._view.render_all()
 
-    def show_message(self, text: str, kind: EntryKind = "note") -> None:
-        """Show a message until the next key press, and add it to the log."""
-        if text:
-            if text != self.refusal(changes=False):  # "Still running" would be misleading in the log later
-                self.activity_log.append(LogEntry(kind, self.style_context.now(), text))
-            self._view.show_message(text)
-            self.request_frame()
+    def show_message(self, text: str) -> None:
+        """Show a message, and add it to the log. A result of background work stays until the next key press."""
+        self._report(text, "note", self._view.show_message if self.background.is_caller else self._view.show_reply)
+
+    def show_error(self, text: str) -> None:
+        """Show an error until the next key press, and add it to the log."""
+        self._report(text, "bad", self._view.show_message)
+
+    def _report(self, text: str, kind: EntryKind, show: Callable[[str], None]) -> None:
+        if not text:
+            return
+        if text != self.refusal(changes=False):  # "Still running" would be misleading in the log later
+            self.activity_log.append(LogEntry(kind, self.style_context.now(), text))
+        show(text)
+        self.request_frame()
 
     def confirm(
         self,
@@ -470,7 +481,7 @@ class Session:
         try:
             operation()
         except CorotuiError as error:
-            self.show_message(str(error))
+            self.show_error(str(error))
             return False
         self.request_frame()
         return True

@@ -9,6 +9,7 @@ from dataclasses import field, replace
 from rich.cells import cell_len
 from rich.segment import Segment
 from rich.style import Style
+from rich.text import Text
 from textual.content import Content
 from textual.strip import Strip
 from textual.style import Style as TextStyle
@@ -80,6 +81,11 @@ class StyleContext:
         return Content.assemble(
             *((self.transliterate(text), TextStyle.from_rich_style(styles[style])) for text, style in line.pieces)
         )
+
+    def to_text(self, line: StyledLine) -> Text:
+        """Return the line without a background for a `DataTable`, which does not accept a `Content`."""
+        styles = self.palette.text_styles
+        return Text.assemble(*((self.transliterate(text), styles[style]) for text, style in line.pieces), end="")
 
     def restrict(self, strip: Strip) -> Strip:
         """Transliterate what Textual's own widgets have drawn, such as typed text and the dots of a password."""

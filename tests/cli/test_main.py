@@ -260,7 +260,7 @@ from corotui.console.terminal.app import ConsoleApp
 async def open_and_quit():
     app = ConsoleApp(StyleContext())
     app.home = ClusterListScreen(app, Path("."), Path("."))
-    async with app.run_test(size=(80, 24)) as pilot:
+    async with app.run_test(size=(80, 24), notifications=True) as pilot:
         await pilot.press("q")
     print(app.return_value)
 

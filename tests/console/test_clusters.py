@@ -6,12 +6,14 @@ from pathlib import Path
 import pytest
 
 from corotui.cluster.phrasing import format_clock
-from corotui.console.clusters import cluster_rows, summary_line
 from corotui.console.keymap.actions import CLUSTER_LIST
 from corotui.console.keys import Keymap
+from corotui.console.render.clusters import cluster_cells, summary_line
 from corotui.console.render.layout import RenderContext
+from corotui.directory.directory import Directory
 from corotui.errors import WorkError
 from corotui.workflow.clusters import ClusterOverview
+from tests.support.console_states import ring
 from tests.support.open_console import cluster_list
 from tests.support.states import NOW
 
@@ -24,7 +26,7 @@ async def test_cluster_list_shows_status_and_enter_opens_the_cluster(here: Path)
         assert "2 clusters" in ui.text
         assert "1 needs attention" in ui.text
         assert "node1: its disk is full." in ui.text
-        assert f"db   {ui.app.home.seen[here / 'db'].summary}" in ui.text
+        assert f"▌· db       {ui.app.home.seen[here / 'db'].summary}" in ui.text
         assert "clusters/web" in ui.text  # the path is truncated to the space beside the status
         await ui.press("down", "enter")
         assert ui.opened == here / "web"
@@ -75,19 +77,21 @@ async def test_readonly_list_refuses_to_create_clusters(here: Path, key: str) ->
 
 def test_long_status_is_truncated_but_keeps_its_timestamp() -> None:
     error = WorkError("its disk is full, and so is that of all others in the rack", node="node1", changed="")
-    (row,) = cluster_rows(
-        [Path("db")], {Path("db"): ClusterOverview(Path("db"), "db", NOW, error=error)}, RenderContext(77, NOW)
-    )
-    assert row.line.plain.endswith(f"…  at {format_clock(NOW)}")
+    seen = {Path("db"): ClusterOverview(Path("db"), "db", NOW, error=error)}
+    _, rows = cluster_cells(list(seen), seen, RenderContext(77, NOW))
+    _, state, checked = rows[Path("db")]
+    assert state.plain.endswith("…")
+    assert checked.plain == format_clock(NOW)
 
 
 def test_old_status_is_shown_with_its_age() -> None:
     names = (Path("new"), Path("old"))
     seen = {name: ClusterOverview(name, str(name), NOW - age) for name, age in zip(names, (30, 2 * 3600), strict=True)}
     context = RenderContext(80, NOW)
-    new, old = (row.line.plain for row in cluster_rows(names, seen, context))
-    assert new.startswith(f"· new  {seen[names[0]].summary}")
-    assert old.startswith(f"~ old  2 h ago: {seen[names[1]].summary}")
+    _, rows = cluster_cells(names, seen, context)
+    new, old = ([cell.plain.strip() for cell in cells[:2]] for cells in rows.values())
+    assert new == ["· new", seen[names[0]].summary]
+    assert old == ["~ old", f"2 h ago: {seen[names[1]].summary}"]
     assert "checking 1" in summary_line(names, seen, context).plain
 
 
@@ -169,3 +173,42 @@ async def test_empty_cluster_list_rejects_invalid_paths_and_creates_a_cluster_at
         await ui.press("d", "b", "enter")
         assert ui.opened == tmp_path / "db"
     assert (tmp_path / "db/cluster.toml").exists()
+
+
+@pytest.mark.parametrize("size", [(80, 24), (160, 16)], ids=["below", "beside"])
+async def test_details_show_the_ring_of_the_selected_cluster(here: Path, size: tuple[int, int]) -> None:
+    async with cluster_list(here, size) as ui:
+        await ui.until(lambda: "checking" not in ui.text)
+        ui.app.home.seen[here / "web"] = ClusterOverview(here / "web", "[b]web", NOW, ring(healthy=False).ring)
+        assert "votes" not in ui.text
+        await ui.press("down")
+        assert "▌✗ [b]web" in ui.text
+        assert "╭─ [b]web ─" in ui.text
+        assert "2 of 3, 2 needed" in ui.text
+
+
+async def test_cluster_is_selected_and_opened_with_the_mouse(here: Path) -> None:
+    async with cluster_list(here, (80, 24)) as ui:
+        await ui.until(lambda: "checking" not in ui.text)
+        await ui.click("its disk is full")
+        assert ui.opened is None
+        await ui.click("Open")
+        await ui.until(lambda: ui.opened == here / "web")
+        await ui.press("q")
+        await ui.click("its disk is full")
+        await ui.until(lambda: ui.opened == here / "web")
+
+
+async def test_long_list_keeps_its_cursor_in_view_when_a_status_arrives(here: Path) -> None:
+    for number in range(40):
+        Directory.create(here / f"x{number:02}", f"x{number:02}")
+    async with cluster_list(here, (80, 24), selected="x30") as ui:
+        await ui.until(lambda: "checking" not in ui.text)
+        await ui.until(lambda: "▌· x30" in ui.text)
+        before = ui.lines[1:10]
+        ui.app.home.seen[here / "db"] = ClusterOverview(here / "db", "bd", NOW)
+        ui.app.home.request_frame()
+        await ui.settle()
+        assert ui.lines[1:10] == before
+        await ui.press("end")
+        assert "▌· x39" in ui.text

@@ -61,7 +61,7 @@ async def test_invalid_field_keeps_the_form_open_and_gets_the_focus(label: str, 
 async def test_readonly_console_refuses_a_test() -> None:
     async with console(checked(), readonly=True) as ui:
         await ui.press("colon", *"fail", "enter")
-        assert ui.session.screen.message_bar.text == READONLY_REASON
+        assert READONLY_REASON in ui.text
 
 
 @pytest.mark.parametrize("is_own", [True, False])

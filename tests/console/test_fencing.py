@@ -85,7 +85,7 @@ async def test_opening_the_step_queries_no_device() -> None:
         assert ui.called.count("matrix") == 2
         for key in "aex":
             await ui.press(key)
-            assert ui.session.screen.message_bar.text == READONLY_REASON
+            assert READONLY_REASON in ui.text
 
 
 async def test_installation_and_devices_each_run_only_after_a_confirmation() -> None:

@@ -17,4 +17,4 @@ async def test_glossary_opens_from_help_and_from_a_term_typed_as_a_command() -> 
         assert "─ Glossary" not in ui.text
         assert "next match" in ui.text
         await ui.press("escape", "colon", *"quorum", "enter")
-        assert load_glossary()["quorum"] in ui.session.screen.message_bar.text
+        assert load_glossary()["quorum"] in ui.words

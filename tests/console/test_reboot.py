@@ -89,7 +89,7 @@ async def test_readonly_console_refuses_a_reboot_and_its_recovery(state: Workflo
     async with console(state, readonly=True) as ui:
         for keys in (("O",), ("colon", *"reboot", "enter")):
             await ui.press(*keys)
-            assert ui.session.screen.message_bar.text == READONLY_REASON
+            assert READONLY_REASON in ui.text
             assert ui.app.screen is ui.session.screen
 
 

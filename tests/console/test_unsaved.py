@@ -49,7 +49,7 @@ async def unsaved_console(*, readonly: bool = False) -> AsyncIterator[Console]:
     app = ConsoleApp(StyleContext())
     prompter = ConsolePrompter()
     app.session = Session(app, workflow, prompter, MainScreen, readonly=readonly, save=workflow.save)
-    async with app.run_test(size=(80, 24)) as pilot:
+    async with app.run_test(size=(80, 24), notifications=True) as pilot:
         ui = Console(app, workflow, prompter, pilot)
         await ui.settle()
         yield ui

@@ -198,7 +198,7 @@ def make_app(
 async def console(state: WorkflowState, size: tuple[int, int] = (80, 24), **options: Any) -> AsyncIterator[Console]:
     """Open a console. `options` are passed to `make_app`."""
     app, workflow, prompter = make_app(state, **options)
-    async with app.run_test(size=size) as pilot:
+    async with app.run_test(size=size, notifications=True) as pilot:
         ui = Console(app, workflow, prompter, pilot)
         await ui.settle()
         try:
@@ -215,7 +215,7 @@ async def cluster_list(
     """Open the cluster list for a directory. Clusters that are opened from it use a real workflow."""
     app = ConsoleApp(StyleContext(now=lambda: NOW, **style))
     app.home = ClusterListScreen(app, here, here / selected, readonly=readonly)
-    async with app.run_test(size=size) as pilot:
+    async with app.run_test(size=size, notifications=True) as pilot:
         ui = Console(app, None, None, pilot)
         await ui.settle()
         yield ui

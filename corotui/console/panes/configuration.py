@@ -136,7 +136,7 @@ class ConfigurationPane(StepPane):
             self.console.show_message("Restored the unsaved text of your last session.")
         if recovery_files(self._editor_recovery):
             key = self._shown_key("ctrl+o")
-            self.console.show_message(f"Your editor was ended with unsaved text. Press {key} to recover it there.")
+            self.console.show_error(f"Your editor was ended with unsaved text. Press {key} to recover it there.")
 
     @property
     def _editor_recovery(self) -> Path:

@@ -365,7 +365,7 @@ class ConsoleApp(ErrorBarrier, App[int]):
             if place not in self._survived:
                 self._survived.add(place)
                 sentence = self.shown.background.record_internal_error(error)
-                self.call_later(self.shown.show_message, sentence)  # a refresh is lost while a frame is drawn
+                self.call_later(self.shown.show_error, sentence)  # a refresh is lost while a frame is drawn
         elif not self.fatal_error:
             self.fatal_error = self.shown.background.record_internal_error(error)
             self.end(1)

@@ -22,6 +22,9 @@ class Page(Protocol):
     def show_message(self, text: str) -> None:
         """Show a message to the operator on this page."""
 
+    def show_error(self, text: str) -> None:
+        """Show a message that does not disappear before the next key press."""
+
     def request_frame(self) -> None:
         """Schedule a redraw of the screen."""
 

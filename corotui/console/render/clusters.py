@@ -1,0 +1,124 @@
+"""Renders the cluster list: its header, the cells of its table, and the details of one cluster."""
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+from corotui.cluster.finding import Severity
+from corotui.cluster.phrasing import format_clock, format_count
+from corotui.console.render.labelled import LabelledText, render_entries
+from corotui.console.render.layout import EMPTY_LINE, RenderContext, Row, StyledLine, faint, mark, sections, spread
+lazy from corotui.console.render.picture.draw import draw_ring
+lazy from corotui.monitor.ring_shape import ring_shape
+lazy from corotui.workflow.clusters import ClusterOverview
+
+_HEADINGS = ("  cluster", "state", "checked", "directory")
+_MAX_NAME = 26  # cells, with the mark
+_MIN_STATE = 24  # cells below which the time gives way to the state
+_MIN_PATH = 12  # minimum width of a useful path, in cells
+_GAP = 2  # cells that each column takes beside its text
+_OLD_AFTER = 60.0  # seconds after which a status is shown with its age; polling many clusters takes half as long
+_FIRST_STEPS = {
+    "t": "Take the tour: set up, break and repair a practice cluster.",
+    "p": "Start a practice cluster with three real nodes on this machine.",
+    "n": "Create a cluster directory for machines that you can reach over ssh.",
+    "a": "Adopt a running cluster by reading its configuration from one node.",
+}
+
+Cells = tuple[StyledLine, ...]
+
+
+def render_first_steps(context: RenderContext) -> list[Row]:
+    """Return the instructions for getting started, which replace an empty list."""
+    text = "No clusters yet. Each cluster has a directory with a cluster.toml. The nodes need only sshd."
+    steps = (context.text(what, first=StyledLine("  ", (key, "key"), "  ")) for key, what in _FIRST_STEPS.items())
+    return sections(context.note(text), [row for step in steps for row in step])
+
+
+def cluster_names(directories: Sequence[Path], seen: Mapping[Path, ClusterOverview]) -> dict[Path, str]:
+    """Return the name of each cluster. The directory name is used until the cluster has been polled."""
+    return {path: seen[path].name if path in seen else path.name for path in directories}
+
+
+def summary_line(
+    directories: Sequence[Path], seen: Mapping[Path, ClusterOverview], context: RenderContext
+) -> StyledLine:
+    """Return the header of the cluster list, with the number of clusters and the number that need attention."""
+    # `seen` can contain clusters that no longer exist.
+    answered = [seen[path] for path in directories if path in seen and not _is_old(seen[path], context)]
+    waiting = len(directories) - len(answered)
+    bad = sum(overview.severity in (Severity.ERROR, Severity.WARNING) for overview in answered)
+    left = StyledLine(" ", ("corotui", "strong"), f"  {format_count(len(directories), 'cluster')}")
+    if waiting:
+        return spread(left, faint(f"checking {waiting} "), context.width)
+    if not directories:
+        return left
+    needs = StyledLine((f"{bad} {'needs' if bad == 1 else 'need'} attention ", "broken"))
+    return spread(left, needs if bad else faint("no problems "), context.width)
+
+
+def cluster_cells(
+    directories: Sequence[Path], seen: Mapping[Path, ClusterOverview], context: RenderContext
+) -> tuple[Cells, dict[Path, Cells]]:
+    """Return the headings, and the cells of each cluster. They are padded so that the table fills the width."""
+    names = cluster_names(directories, seen)
+    headings = tuple(map(faint, _HEADINGS))
+    statuses = {path: _render_status(name, seen.get(path), context) for path, name in names.items()}
+    widths = _column_widths([headings[:3], *statuses.values()], context.width)
+
+    def fit(cells: Cells) -> Cells:
+        return tuple(cell.pad(width) for cell, width in zip(cells, widths, strict=False))
+
+    rows = {path: fit((*cells, faint(short_path(path, widths[-1])))) for path, cells in statuses.items()}
+    return fit(headings), rows
+
+
+def _column_widths(statuses: Sequence[Cells], total: int) -> list[int]:
+    """The directory is left out first, and then the time."""
+    name, state, checked = (max(cell.width for cell in column) for column in zip(*statuses, strict=True))
+    name = min(name, _MAX_NAME)
+    room = total - name - checked - 3 * _GAP
+    if room - state - _GAP >= _MIN_PATH:
+        return [name, state, checked, room - state - _GAP]
+    if room >= _MIN_STATE:
+        return [name, room, checked]
+    return [name, max(1, room + checked + _GAP)]
+
+
+def _render_status(name: str, overview: ClusterOverview | None, context: RenderContext) -> Cells:
+    if overview is None:
+        return StyledLine(mark("busy"), name), faint("checking"), EMPTY_LINE
+    # Show a time instead of an age, which would change the screen every second.
+    checked = faint(format_clock(overview.at) if overview.ring or overview.error else "")
+    if _is_old(overview, context):
+        return StyledLine(mark("old"), name), StyledLine(f"{context.ago(overview.at)}: {overview.summary}"), checked
+    return StyledLine(mark(overview.severity), name), StyledLine(overview.summary), checked
+
+
+def render_cluster_details(
+    path: Path, overview: ClusterOverview | None, context: RenderContext, height: int
+) -> list[Row]:
+    """Return the whole status of a cluster, and the picture of its ring. An old picture is dimmed."""
+    entries = [LabelledText("Path", short_path(path, context.width), "context")]
+    if overview is None:
+        return render_entries(entries, context)
+    entries.insert(0, LabelledText("State", overview.summary, most=height, glyph=overview.severity))
+    is_old = _is_old(overview, context)
+    if is_old:
+        entries.insert(0, LabelledText("Old data", f"Checked {context.ago(overview.at)}.", "needs"))
+    rows = render_entries(entries, context)
+    if overview.ring is None:
+        return rows
+    picture = draw_ring(ring_shape(overview.ring), context.width, height - len(rows) - 1)
+    return sections(rows, [Row(line.styled("context") if is_old else line) for line in picture.lines])
+
+
+def _is_old(overview: ClusterOverview, context: RenderContext) -> bool:
+    """True if a cluster's status is out of date, for example because another cluster was open or this machine slept."""
+    return context.now - overview.at >= _OLD_AFTER
+
+
+def short_path(path: Path, width: int) -> str:
+    """Return the path with ~ for the home directory, truncated on the left to `width` characters."""
+    home = Path.home()
+    text = f"~/{path.relative_to(home)}" if path != home and path.is_relative_to(home) else str(path)
+    return text if len(text) <= width else f"…{text[1 - width :]}"
