@@ -15,7 +15,6 @@ from textual.screen import Screen
 from corotui.cluster.model import Node
 from corotui.console.app import load_workflow, run_to_completion
 from corotui.console.background import BackgroundTasks
-from corotui.console.cluster_table import ClusterTable
 from corotui.console.controls import BORDERS, DetailsPanel, KeyButtons, Panel
 from corotui.console.dialogs.fields import FormFields
 from corotui.console.dialogs.forms import Form, typed_directory
@@ -25,14 +24,12 @@ from corotui.console.keymap.actions import CLUSTER_LIST
 from corotui.console.keys import KeyBinding, default_key, with_own_keys
 from corotui.console.main_screen import MainScreen
 from corotui.console.render.clusters import (
-    cluster_cells,
     cluster_names,
+    cluster_rows,
     render_cluster_details,
-    render_first_steps,
     short_path,
     summary_line,
 )
-from corotui.console.render.layout import StyledLine, faint
 from corotui.console.search import Entry
 from corotui.console.session import Session
 from corotui.console.style import terminal_style
@@ -64,9 +61,12 @@ _READONLY = "This console is read-only. Start it without --readonly to create a 
 
 
 class ClusterListScreen(ConsolePart, Screen[None]):
-    """The screen that lists all known clusters."""
+    """The screen that lists all known clusters.
 
-    AUTO_FOCUS = "ClusterTable"
+    Textual's `DataTable` would delay the first frame by about 35 ms.
+    """
+
+    AUTO_FOCUS = "RowList"
     DEFAULT_CSS = """
     ClusterListScreen > Horizontal { height: 1fr; }
     ClusterListScreen > Horizontal.stacked { layout: vertical; }
@@ -105,12 +105,13 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         """The background tasks that poll and import clusters."""
         # Keep references to the widgets, because a status can arrive while the screen is being removed.
         self._header = HeaderBar()
-        self._table = ClusterTable()
-        self._first_steps = RowList(focusable=False)
+        self._table = RowList()
+        self._table.opens_on_double_click = True
         self._buttons = KeyButtons(self.action_click_key)
-        self._panel = Panel(self._table, self._first_steps, self._buttons)
+        self._panel = Panel(self._table, self._buttons)
         self._details = DetailsPanel()
         self._panels = Horizontal(self._panel, self._details)
+        self._is_drawn = False
         self._message_bar = MessageBar()
         self._key_hints = KeyHints()
         self._command = CommandInput()
@@ -154,7 +155,13 @@ class ClusterListScreen(ConsolePart, Screen[None]):
     def on_mount(self) -> None:
         self._select(self._selected)
         self.show_message(self.style_context.keymap.start_message)
-        self.call_after_refresh(self._start_polling)
+        self.call_after_refresh(self._complete)
+
+    def _complete(self) -> None:
+        """Add the details and the buttons, whose widgets would delay the first frame."""
+        self._is_drawn = True
+        self.request_frame()
+        self._start_polling()
 
     def on_resize(self) -> None:
         self.call_after_refresh(self.request_frame)
@@ -171,7 +178,8 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         self._key_hints.set_keys(self._keys if self.directories else self._keys[1:], self._always)
         details = self._lay_out()
         self._render_table(context.width - (details.width if details.width < context.width else 0))
-        self._render_details(details)
+        if self._is_drawn:
+            self._render_details(details)
 
     def _lay_out(self) -> Size:
         """Put the details beside or below the table. Return their size, which is empty if there is no room."""
@@ -191,28 +199,15 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         return details
 
     def _render_table(self, width: int) -> None:
-        has_clusters = bool(self.directories)
-        self._table.display = has_clusters
-        self._first_steps.display = not has_clusters
-        if not has_clusters:
-            self._first_steps.set_rows(render_first_steps(self.style_context.render_context(width - _MARGINS)))
-        elif self.focused is None:
-            self._table.focus()
-        context = self.style_context.render_context(width - BORDERS - 1)  # the scrollbar
-        self._table.show(*cluster_cells(self.directories, self.seen, context))
-        self._panel.show_title("Clusters", self._describe_filter())
+        context = self.style_context.render_context(width - _MARGINS)
+        self._table.set_rows(cluster_rows(self.directories, self.seen, context))
+        self._panel.show_title("Clusters")
         buttons = [key for key in self._keys if key.key in _BUTTON_KEYS and not key.disabled_reason]
-        self._buttons.show_keys(buttons if has_clusters else (), width - _MARGINS)
-
-    def _describe_filter(self) -> StyledLine:
-        text = self._table.filter_text
-        if text and self._table.selected is None:
-            return StyledLine((f"No item matches “{text}”. Press Esc to clear the filter.", "needs"))
-        return faint(f"/{text}" if text else "")
+        self._buttons.show_keys(buttons if self.directories and self._is_drawn else (), context.width)
 
     def _render_details(self, size: Size) -> None:
         path = self._table.selected
-        if path is None or not size:
+        if not isinstance(path, Path) or not size:
             self._details.show("Details", ())
             return
         context = self.style_context.render_context(size.width - _MARGINS)
@@ -226,15 +221,11 @@ class ClusterListScreen(ConsolePart, Screen[None]):
     def show_error(self, text: str) -> None:
         self.show_message(text)
 
-    def on_data_table_row_highlighted(self) -> None:
+    def on_row_list_moved(self) -> None:
         self.request_frame()
 
-    def on_cluster_table_filtered(self) -> None:
+    def on_row_list_filtered(self) -> None:
         self.request_frame()
-
-    def on_data_table_row_selected(self) -> None:
-        """Open the cluster after a click on the row that was already selected."""
-        self._open(self._table.selected)
 
     def _select(self, directory: Path) -> None:
         self.request_frame()
@@ -356,8 +347,8 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         self.practice = ("practice", *arguments)
         self.request_quit()
 
-    def _open(self, directory: Path | None) -> None:
-        if directory is not None:  # a filter can leave the list empty
+    def _open(self, directory: object) -> None:
+        if isinstance(directory, Path):  # a filter can leave the list empty
             self.app.call_later(self.open_cluster, directory)
 
     def _search(self) -> None:

@@ -5,11 +5,11 @@ import sys
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import field, replace
+from functools import cache
 
 from rich.cells import cell_len
 from rich.segment import Segment
 from rich.style import Style
-from rich.text import Text
 from textual.content import Content
 from textual.strip import Strip
 from textual.style import Style as TextStyle
@@ -23,6 +23,7 @@ from corotui.console.themes import DARK, Palette, choose_palette, remembered_the
 from corotui.errors import UsageError
 
 CURSOR: Piece = ("▌", "accent")
+_to_text_style = cache(TextStyle.from_rich_style)  # a list converts the same few styles for every entry
 
 
 @dataclass(slots=True)
@@ -79,13 +80,8 @@ class StyleContext:
         """
         styles = self.palette.text_styles if is_transparent else self.palette.styles
         return Content.assemble(
-            *((self.transliterate(text), TextStyle.from_rich_style(styles[style])) for text, style in line.pieces)
+            *((self.transliterate(text), _to_text_style(styles[style])) for text, style in line.pieces)
         )
-
-    def to_text(self, line: StyledLine) -> Text:
-        """Return the line without a background for a `DataTable`, which does not accept a `Content`."""
-        styles = self.palette.text_styles
-        return Text.assemble(*((self.transliterate(text), styles[style]) for text, style in line.pieces), end="")
 
     def restrict(self, strip: Strip) -> Strip:
         """Transliterate what Textual's own widgets have drawn, such as typed text and the dots of a password."""

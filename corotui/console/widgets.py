@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Sequence
 from itertools import groupby
 from operator import attrgetter
-from typing import ClassVar, NamedTuple, Protocol
+from typing import ClassVar, NamedTuple
 
 from textual import events
 from textual.app import ComposeResult
@@ -399,14 +399,6 @@ def text_input(value: str = "", hint: str = "") -> Input:
     return field
 
 
-class FilterTarget(Protocol):
-    """A list that `/` filters."""
-
-    def set_filter(self, filter_text: str) -> None: ...
-
-    def focus(self) -> object: ...
-
-
 class CommandInput(ConsolePart, Horizontal):
     """The input line for commands and filters. A filter applies while it is typed, and a command runs on Enter."""
 
@@ -415,7 +407,7 @@ class CommandInput(ConsolePart, Horizontal):
         Binding("tab,shift+tab", "complete", show=False),
     ]
 
-    _target: FilterTarget
+    _target: RowList
     _is_filter = False
 
     def __init__(self, closed: Callable[[str], object] = lambda _: None) -> None:
@@ -431,7 +423,7 @@ class CommandInput(ConsolePart, Horizontal):
         yield StatusLine()
         yield text_input()
 
-    def open(self, prefix: str, target: FilterTarget, commands: Iterable[str] = ()) -> None:
+    def open(self, prefix: str, target: RowList, commands: Iterable[str] = ()) -> None:
         """Show and focus the input line. The focus returns to `target` afterwards.
 
         The prefix `/` filters `target`. `commands` are offered as completions.

@@ -8,7 +8,7 @@ import pytest
 from corotui.cluster.phrasing import format_clock
 from corotui.console.keymap.actions import CLUSTER_LIST
 from corotui.console.keys import Keymap
-from corotui.console.render.clusters import cluster_cells, summary_line
+from corotui.console.render.clusters import cluster_rows, summary_line
 from corotui.console.render.layout import RenderContext
 from corotui.directory.directory import Directory
 from corotui.errors import WorkError
@@ -78,20 +78,17 @@ async def test_readonly_list_refuses_to_create_clusters(here: Path, key: str) ->
 def test_long_status_is_truncated_but_keeps_its_timestamp() -> None:
     error = WorkError("its disk is full, and so is that of all others in the rack", node="node1", changed="")
     seen = {Path("db"): ClusterOverview(Path("db"), "db", NOW, error=error)}
-    _, rows = cluster_cells(list(seen), seen, RenderContext(77, NOW))
-    _, state, checked = rows[Path("db")]
-    assert state.plain.endswith("…")
-    assert checked.plain == format_clock(NOW)
+    _, row = cluster_rows(list(seen), seen, RenderContext(77, NOW))
+    assert row.line.plain.endswith(f"…  {format_clock(NOW)}")
 
 
 def test_old_status_is_shown_with_its_age() -> None:
     names = (Path("new"), Path("old"))
     seen = {name: ClusterOverview(name, str(name), NOW - age) for name, age in zip(names, (30, 2 * 3600), strict=True)}
     context = RenderContext(80, NOW)
-    _, rows = cluster_cells(names, seen, context)
-    new, old = ([cell.plain.strip() for cell in cells[:2]] for cells in rows.values())
-    assert new == ["· new", seen[names[0]].summary]
-    assert old == ["~ old", f"2 h ago: {seen[names[1]].summary}"]
+    _, new, old = (row.line.plain for row in cluster_rows(names, seen, context))
+    assert new.startswith(f"· new      {seen[names[0]].summary}")
+    assert old.startswith(f"~ old      2 h ago: {seen[names[1]].summary}")
     assert "checking 1" in summary_line(names, seen, context).plain
 
 
@@ -195,8 +192,8 @@ async def test_cluster_is_selected_and_opened_with_the_mouse(here: Path) -> None
         await ui.click("Open")
         await ui.until(lambda: ui.opened == here / "web")
         await ui.press("q")
-        await ui.click("its disk is full")
-        await ui.until(lambda: ui.opened == here / "web")
+        await ui.pilot.double_click(offset=(5, 3))
+        await ui.until(lambda: ui.opened == here / "db")
 
 
 async def test_long_list_keeps_its_cursor_in_view_when_a_status_arrives(here: Path) -> None:

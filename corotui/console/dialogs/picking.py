@@ -123,7 +123,7 @@ class PickDialog[T](Dialog[T]):
 
     def on_click(self, event: events.Click) -> None:
         """A click beside the dialog closes it, unless it belongs to the double click that has opened it."""
-        if event.chain == 1 and event.screen_offset not in self._sheet.region:
+        if event.chain == 1 and not self._sheet.region.contains_point(event.screen_offset):
             self.action_decline()
 
 

@@ -1,4 +1,4 @@
-"""Renders the cluster list: its header, the cells of its table, and the details of one cluster."""
+"""Renders the cluster list: its header, its table, and the details of one cluster."""
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -6,7 +6,17 @@ from pathlib import Path
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_clock, format_count
 from corotui.console.render.labelled import LabelledText, render_entries
-from corotui.console.render.layout import EMPTY_LINE, RenderContext, Row, StyledLine, faint, mark, sections, spread
+from corotui.console.render.layout import (
+    EMPTY_LINE,
+    RenderContext,
+    Row,
+    StyledLine,
+    faint,
+    mark,
+    sections,
+    spread,
+    table_row,
+)
 lazy from corotui.console.render.picture.draw import draw_ring
 lazy from corotui.monitor.ring_shape import ring_shape
 lazy from corotui.workflow.clusters import ClusterOverview
@@ -15,7 +25,7 @@ _HEADINGS = ("  cluster", "state", "checked", "directory")
 _MAX_NAME = 26  # cells, with the mark
 _MIN_STATE = 24  # cells below which the time gives way to the state
 _MIN_PATH = 12  # minimum width of a useful path, in cells
-_GAP = 2  # cells that each column takes beside its text
+_GAP = 2  # cells between two columns
 _OLD_AFTER = 60.0  # seconds after which a status is shown with its age; polling many clusters takes half as long
 _FIRST_STEPS = {
     "t": "Take the tour: set up, break and repair a practice cluster.",
@@ -24,11 +34,10 @@ _FIRST_STEPS = {
     "a": "Adopt a running cluster by reading its configuration from one node.",
 }
 
-Cells = tuple[StyledLine, ...]
+_Cells = tuple[StyledLine, ...]
 
 
-def render_first_steps(context: RenderContext) -> list[Row]:
-    """Return the instructions for getting started, which replace an empty list."""
+def _render_first_steps(context: RenderContext) -> list[Row]:
     text = "No clusters yet. Each cluster has a directory with a cluster.toml. The nodes need only sshd."
     steps = (context.text(what, first=StyledLine("  ", (key, "key"), "  ")) for key, what in _FIRST_STEPS.items())
     return sections(context.note(text), [row for step in steps for row in step])
@@ -56,27 +65,28 @@ def summary_line(
     return spread(left, needs if bad else faint("no problems "), context.width)
 
 
-def cluster_cells(
+def cluster_rows(
     directories: Sequence[Path], seen: Mapping[Path, ClusterOverview], context: RenderContext
-) -> tuple[Cells, dict[Path, Cells]]:
-    """Return the headings, and the cells of each cluster. They are padded so that the table fills the width."""
+) -> list[Row]:
+    """Return the table of the clusters, or instructions for getting started if there are none."""
+    if not directories:
+        return _render_first_steps(context)
     names = cluster_names(directories, seen)
     headings = tuple(map(faint, _HEADINGS))
     statuses = {path: _render_status(name, seen.get(path), context) for path, name in names.items()}
     widths = _column_widths([headings[:3], *statuses.values()], context.width)
+    rows = [Row(table_row(headings[: len(widths)], widths))]
+    for path, status in statuses.items():
+        cells = (*status, faint(short_path(path, widths[-1])))
+        rows.append(Row(table_row(cells[: len(widths)], widths), path))
+    return rows
 
-    def fit(cells: Cells) -> Cells:
-        return tuple(cell.pad(width) for cell, width in zip(cells, widths, strict=False))
 
-    rows = {path: fit((*cells, faint(short_path(path, widths[-1])))) for path, cells in statuses.items()}
-    return fit(headings), rows
-
-
-def _column_widths(statuses: Sequence[Cells], total: int) -> list[int]:
+def _column_widths(statuses: Sequence[_Cells], total: int) -> list[int]:
     """The directory is left out first, and then the time."""
     name, state, checked = (max(cell.width for cell in column) for column in zip(*statuses, strict=True))
     name = min(name, _MAX_NAME)
-    room = total - name - checked - 3 * _GAP
+    room = total - name - checked - 2 * _GAP
     if room - state - _GAP >= _MIN_PATH:
         return [name, state, checked, room - state - _GAP]
     if room >= _MIN_STATE:
@@ -84,7 +94,7 @@ def _column_widths(statuses: Sequence[Cells], total: int) -> list[int]:
     return [name, max(1, room + checked + _GAP)]
 
 
-def _render_status(name: str, overview: ClusterOverview | None, context: RenderContext) -> Cells:
+def _render_status(name: str, overview: ClusterOverview | None, context: RenderContext) -> _Cells:
     if overview is None:
         return StyledLine(mark("busy"), name), faint("checking"), EMPTY_LINE
     # Show a time instead of an age, which would change the screen every second.
