@@ -411,10 +411,9 @@ async def test_enter_during_an_operation_reports_that_it_is_still_running() -> N
         await ui.press("enter")
         assert "Still running: rolling out to 3 nodes." in ui.text
         assert "execute" not in ui.called
-        message_bar = ui.app.screen.query_one(MessageBar)
-        assert message_bar.text
         await ui.become(console_states.rolling(running=False))
-        assert not message_bar.text, "the operation has ended"
+        assert "Still running" not in ui.text, "the operation has ended"
+        assert not ui.app.screen.query_one(MessageBar).text
 
 
 @pytest.mark.parametrize("is_old", [False, True])

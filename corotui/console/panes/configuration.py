@@ -425,7 +425,7 @@ class ConfigurationPane(StepPane):
                 self.conf.replace(interrupted.data)
                 self.conf.keep_draft()
         except CorotuiError as error:
-            self.console.show_message(str(error))
+            self.console.show_error(str(error))
         else:
             if data == before:
                 self.console.show_message("The text was not changed.")
