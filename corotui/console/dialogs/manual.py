@@ -4,12 +4,10 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-from textual.widgets import Input
-
 from corotui.cluster.suggestions import NO_TARGET
 from corotui.console.dialogs.base import Dialog
 from corotui.console.dialogs.palette import PaletteDialog
-from corotui.console.render.layout import BLANK_ROW, RenderContext, Row
+from corotui.console.render.layout import BLANK_ROW, Piece, RenderContext, Row, StyledLine
 from corotui.console.render.manual import render_section
 from corotui.console.search import Entry
 from corotui.manual import ManualSection, page_names, read_page, read_topic, search_manual
@@ -18,13 +16,15 @@ from corotui.manual import ManualSection, page_names, read_page, read_topic, sea
 class ManualSearchDialog(PaletteDialog):
     """Lists the pages of the manual, or the sections that contain the typed words."""
 
-    def __init__(self) -> None:
-        super().__init__(self._find(""), "a page, or words such as: database is down", heading="Manual")
+    max_width = 100
 
-    def _find(self, query: str) -> list[Entry]:
-        if query:
-            sections = read_topic(query)[:1]
-            sections += [match.section for match in search_manual(query)]
+    def __init__(self) -> None:
+        super().__init__(self.find(""), "a page, or words such as: database is down", heading="Manual")
+
+    def find(self, typed: str) -> list[Entry]:
+        if typed:
+            sections = read_topic(typed)[:1]
+            sections += [match.section for match in search_manual(typed)]
         else:
             sections = [read_page(page)[0] for page in page_names()]
         return [Entry(section.title, section.page, partial(self._open, section)) for section in dict.fromkeys(sections)]
@@ -32,22 +32,16 @@ class ManualSearchDialog(PaletteDialog):
     def _open(self, section: ManualSection) -> None:
         self.console_app.open_dialog(ManualPageDialog(section))
 
-    def on_input_changed(self, event: Input.Changed) -> None:
-        event.prevent_default()  # the palette's handler would search only the titles
-        self._found = self._find(event.value.strip())
-        self._index = 0
-        self.update_content()
-
-    def choose(self, key: str) -> None:
+    def run(self, entry: Entry) -> None:
         """Stay open behind the page, so that the operator can return to the matches."""
-        if key == "esc":
-            self.answer(None)
-        elif self._found:
-            self._found[self._index].run()
+        entry.run()
 
 
 class ManualPageDialog(Dialog[None]):
-    """Shows a page of the manual, scrolled to one of its sections."""
+    """Shows a page of the manual, scrolled to one of its sections.
+
+    Textual's `Markdown` mounts a widget for each paragraph and table cell, which takes up to 1.5 s for a page.
+    """
 
     def __init__(self, section: ManualSection) -> None:
         super().__init__(f"Manual: {section.page}", {"q": "back"})
@@ -60,9 +54,10 @@ class ManualPageDialog(Dialog[None]):
         for section in read_page(self._section.page):
             if section == self._section:
                 self._section_row = len(rows)
-            rows += context.text(section.title, style="strong")
+            rows.append(Row(context.rule(section.title)))
             rows.append(BLANK_ROW)
-            rows += context.text(*render_section(section, context.measure).splitlines(), indent=8)
+            text = context.text(*render_section(section, context.measure).splitlines(), indent=8)
+            rows += _highlight_code(text)
             rows.append(BLANK_ROW)
         return rows
 
@@ -71,6 +66,23 @@ class ManualPageDialog(Dialog[None]):
 
     def choose(self, key: str) -> None:
         self.answer(None)
+
+
+def _highlight_code(rows: Sequence[Row]) -> list[Row]:
+    """Color the text between backticks, which may continue in the next row of its paragraph."""
+    highlighted = []
+    is_code = False
+    for row in rows:
+        pieces: list[Piece] = []
+        for number, part in enumerate(row.line.plain.split("`")):
+            if number:
+                pieces.append(("`", "context"))
+                is_code = not is_code
+            pieces.append((part, "accent" if is_code else ""))
+        if not row.line.width:
+            is_code = False
+        highlighted.append(Row(StyledLine(*pieces)))
+    return highlighted
 
 
 def manual_dialog(topic: str) -> Dialog[None]:

@@ -286,7 +286,7 @@ class ConsoleApp(ErrorBarrier, App[int]):
         if not isinstance(update, LayoutUpdate):
             update = self.screen._compositor.render_update(full=True, screen_stack=self._background_screens)
             assert isinstance(update, LayoutUpdate)
-        return [Strip.join(line) for line in update.strips]
+        return [self.style_context.restrict(Strip.join(line)) for line in update.strips]
 
     def _display(self, screen: Screen[Any], renderable: RenderableType | None) -> None:  # Any: as in Textual
         """Override Textual's only output path to write the difference from the last frame instead of whole widgets.
@@ -365,7 +365,7 @@ class ConsoleApp(ErrorBarrier, App[int]):
             if place not in self._survived:
                 self._survived.add(place)
                 sentence = self.shown.background.record_internal_error(error)
-                self.call_later(self.shown.show_message, sentence)  # a refresh is lost while a frame is drawn
+                self.call_later(self.shown.show_error, sentence)  # a refresh is lost while a frame is drawn
         elif not self.fatal_error:
             self.fatal_error = self.shown.background.record_internal_error(error)
             self.end(1)
