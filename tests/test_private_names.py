@@ -28,6 +28,7 @@ PRIVATE_NAMES = {
     "_display": "textual.app:App",
     "_driver": "textual.app:App",
     "_handle_exception": "textual.app:App",
+    "ChopsUpdate": "textual._compositor",
     "LayoutUpdate": "textual._compositor",
     "get_encryption_algs": "asyncssh.encryption",
     "get_kex_algs": "asyncssh.kex",
@@ -35,10 +36,14 @@ PRIVATE_NAMES = {
 }
 """The class or module that defines each name."""
 UNDOCUMENTED_NAMES = {
+    "chop_ends": "textual._compositor:ChopsUpdate",
+    "chops": "textual._compositor:ChopsUpdate",
     "detect_encoding": "json",
     "key_public_data": "asyncssh:SSHKeyPair",
+    "render_strips": "textual._compositor:Compositor",
     "render_update": "textual._compositor:Compositor",
     "sign_async": "asyncssh:SSHAgentKeyPair",
+    "spans": "textual._compositor:ChopsUpdate",
     "strips": "textual._compositor:LayoutUpdate",
     "validate_server_host_key": "asyncssh:SSHClientConnection",
 }

@@ -49,22 +49,17 @@ class RingPicture(ConsolePart, Widget, can_focus=True):
         self._restyle: Restyle | None = None
         self._room = (0, 0)
         self._chosen: object = None
-        self._drawn: dict[tuple[int, int], Picture] = {}
-
-    @property
-    def _stops(self) -> Sequence[object]:
+        self._stops: Sequence[object] = ()
         """What the keys visit. A link without trouble is left out, because it has no action of its own."""
-        shape = self._shape
-        names = [node.name for node in (*shape.nodes, *shape.remote_nodes)]
-        return [*names, *(LinkItem(link.number) for link in shape.links if not link.is_whole)]
+        self._troubled: Sequence[str] = ()
+        self._drawn: dict[tuple[int, int], Picture] = {}
 
     @property
     def selected(self) -> object:
         """A node name or a `LinkItem`. None while there is no picture."""
-        stops = self._stops
-        if isinstance(self._chosen, LinkItem) or self._chosen in stops:
+        if isinstance(self._chosen, LinkItem) or self._chosen in self._stops:
             return self._chosen
-        return next(iter((*self._shape.troubled_nodes, *stops)), None)
+        return next(iter(self._troubled or self._stops), None)
 
     @property
     def is_chosen(self) -> bool:
@@ -84,6 +79,9 @@ class RingPicture(ConsolePart, Widget, can_focus=True):
         if (shape, overlay) != (self._shape, replace(self._overlay, selected=None)):
             self._shape = shape
             self._overlay = overlay
+            names = [node.name for node in (*shape.nodes, *shape.remote_nodes)]
+            self._stops = [*names, *(LinkItem(link.number) for link in shape.links if not link.is_whole)]
+            self._troubled = shape.troubled_nodes
             self._drawn.clear()
         if restyle is not self._restyle:
             self._restyle = restyle

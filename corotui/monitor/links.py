@@ -132,12 +132,13 @@ def link_findings(views: Sequence[NodeView], inside: Collection[str]) -> Iterato
 
 def silent_members(ring: Ring) -> list[str]:
     """Return the members to which all knet links are down. corosync has not given them up yet."""
-    views = responding_views(ring.nodes)
-    silent = []
-    for name in ring.members:
-        links = [link for view in views if name in view.members for link in view.links if link.peer == name]
-        if links and not any(link.connected for link in links):
-            silent.append(name)
+    is_heard: dict[str, bool] = {}
+    for view in responding_views(ring.nodes):
+        members = frozenset(view.members)
+        for link in view.links:
+            if link.peer in members:
+                is_heard[link.peer] = is_heard.get(link.peer, False) or link.connected
+    silent = [name for name in ring.members if is_heard.get(name) is False]
     return silent if len(silent) < len(ring.members) else []
 
 

@@ -109,8 +109,9 @@ class RingShape:
     @property
     def troubled_nodes(self) -> list[str]:
         """The nodes to look at, the most telling first."""
-        nodes = sorted((*self.nodes, *self.remote_nodes), key=lambda node: list(NodeCondition).index(node.condition))
-        names = [node.name for node in nodes if not node.is_in_order]
+        nodes = [node for node in (*self.nodes, *self.remote_nodes) if not node.is_in_order]
+        nodes.sort(key=lambda node: list(NodeCondition).index(node.condition))
+        names = [node.name for node in nodes]
         for link in self.links:
             names += link.cut_off
             names += [path.source for path in link.paths]

@@ -19,6 +19,7 @@ from corotui.console.render.layout import (
     StyledLine,
 )
 from corotui.console.terminal.app import ConsolePart
+from corotui.console.terminal.frames import Backdrop
 from corotui.console.widgets import RowList, StatusLine
 
 PAUSE = 0.5  # seconds without a key press before an unexpected dialog accepts input
@@ -98,6 +99,11 @@ class Dialog[T](ConsolePart, ModalScreen[T]):
             yield from self.fields()
             yield self._notice
             yield ButtonRow(self.buttons, self.choose)
+
+    def render(self) -> Backdrop:  # type: ignore[override]  # Screen narrows the type of Widget.render
+        stack = self.app.screen_stack
+        below = stack[stack.index(self) - 1] if self in stack else stack[-1]
+        return Backdrop(below, self.styles.background)
 
     def on_mount(self) -> None:
         self.update_content()

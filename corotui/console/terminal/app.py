@@ -32,6 +32,7 @@ from corotui.console.style import StyleContext
 from corotui.console.terminal.driver import ConsoleDriver, is_gnu_screen
 from corotui.console.terminal.ending import EndWatch
 from corotui.console.terminal.frame_diff import FrameDiff, erases_in_color
+from corotui.console.terminal.frames import Frame
 from corotui.console.terminal.pages import ClusterList, OpenCluster, Page
 from corotui.console.themes import palette_named
 from corotui.terminal import POLL_SECONDS, SavedSettings, end_programs, is_terminal_lost
@@ -115,6 +116,7 @@ class ConsoleApp(ErrorBarrier, App[int]):
         self._survived: set[str] = set()  # source locations of the internal errors that the app has survived
         self._is_ready = False
         self._frame_diff = FrameDiff(color_erase=erases_in_color(os.environ))
+        self._last_frame: tuple[object, Frame] | None = None  # with its screen
         self._waiting_keys: deque[events.Key] = deque()
         self._key_task: asyncio.Task[None] | None = None
         self.ending = EndWatch()
@@ -278,15 +280,16 @@ class ConsoleApp(ErrorBarrier, App[int]):
         if isinstance(self._driver, ConsoleDriver):
             self._driver.write(sequence)
 
-    def frame(self, update: RenderableType | None = None) -> list[Strip]:
-        """Return all current lines of the screen, including those visible behind a dialog.
+    def frame(self) -> list[Strip]:
+        """Return all current lines of the screen, including those visible behind a dialog."""
+        return self._whole_frame(None).lines
 
-        `update` is Textual's latest rendering, which is reused if it covers the whole screen.
-        """
+    def _whole_frame(self, update: RenderableType | None) -> Frame:
+        """`update` is Textual's latest rendering, which is reused if it covers the whole screen."""
         if not isinstance(update, LayoutUpdate):
             update = self.screen._compositor.render_update(full=True, screen_stack=self._background_screens)
             assert isinstance(update, LayoutUpdate)
-        return [self.style_context.restrict(Strip.join(line)) for line in update.strips]
+        return Frame(update, self.style_context.restrict)
 
     def _display(self, screen: Screen[Any], renderable: RenderableType | None) -> None:  # Any: as in Textual
         """Override Textual's only output path to write the difference from the last frame instead of whole widgets.
@@ -298,12 +301,20 @@ class ConsoleApp(ErrorBarrier, App[int]):
         if not isinstance(driver, ConsoleDriver):
             super()._display(screen, renderable)
             return
+        last = self._last_frame
+        self._last_frame = None  # a partial update cannot follow one that was skipped
         if screen is not self.screen or self._batch_count:
             return
         self._is_behind = driver.backlog > _MAX_BACKLOG
         if self._is_behind:
             self._frame_diff.reset()
-        elif changes := self._frame_diff.changes(self.frame(renderable), self.console, self.cursor_position):
+            return
+        if last is not None and last[0] is screen and last[1].apply(renderable):
+            frame = last[1]
+        else:
+            frame = self._whole_frame(renderable)
+        self._last_frame = (screen, frame)
+        if changes := self._frame_diff.changes(frame.lines, self.console, self.cursor_position):
             driver.write(changes)
 
     def redraw(self) -> None:
