@@ -78,7 +78,7 @@ class FencingPane(StepPane):
     """Enter does whatever fencing lacks next: it adds devices, checks them, or tests them."""
 
     step = Step.FENCING
-    button_keys = ("enter", "a", "e", "r", "T")
+    button_keys = ("enter", "e", "r")
 
     def __init__(self, console: Session) -> None:
         super().__init__(console)
