@@ -189,7 +189,7 @@ _TABLE: Mapping[HealthKind, KindRow] = {
     HealthKind.STANDBY_UNFIT: KindRow(_DEGRADED, "{names} {has} an unfit standby", failed=Failed.INSTANCE),
     HealthKind.REPLICATION_UNKNOWN: KindRow(_UNKNOWN, "the replication of {names} is unknown"),
     HealthKind.UNMANAGED: KindRow(_AT_RISK, "{names} {is} unmanaged"),
-    HealthKind.LINK: KindRow(_FAULTY, "link {names} {has} paths down", "link", Failed.OTHER),
+    HealthKind.LINK: KindRow(_FAULTY, "{link} {names} {has} paths down", "link", Failed.OTHER),
     HealthKind.VOTES: KindRow(_FAULTY, failed=Failed.MEMBERSHIP),
     HealthKind.PMXCFS: KindRow(_FAULTY, failed=Failed.OTHER),
     HealthKind.NO_SSH: KindRow(_FAULTY, "no SSH to {names}", "node"),

@@ -1,9 +1,12 @@
 """The overview's panels: their room, the cursor, the card's buttons, and the mouse."""
 
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
+from corotui.cluster.basis import REPORTED
+from corotui.cluster.finding import Finding, Severity
 from corotui.console.render.grid import GridItem
 from corotui.console.render.ring import LinkItem
 from corotui.console.themes import THEME_NAMES, choose_palette, palette_named, remembered_theme
@@ -152,3 +155,18 @@ async def test_time_alone_does_not_change_a_lost_node() -> None:
         ui.app.style_context.now = lambda: NOW + 3
         await ui.settle()
         assert ui.text == before
+
+
+async def test_past_is_not_offered_for_acknowledgement_beside_a_standby() -> None:
+    unstable = overviews.unstable()
+    async with console(unstable) as ui:
+        ui.workflow.acknowledgements = SimpleNamespace(is_possible=True)
+        await ui.become(unstable)
+        assert "z Acknowledge" in ui.words
+        pacemaker = unstable.ring.pacemaker
+        nodes = (replace(pacemaker.nodes[0], standby=True), *pacemaker.nodes[1:])
+        finding = Finding(Severity.WARNING, "node-standby", "node1 is in standby.", "node1", basis=REPORTED)
+        ring = replace(unstable.ring, pacemaker=replace(pacemaker, nodes=nodes), findings=(finding,))
+        await ui.become(replace(unstable, ring=ring))
+        assert "Find the cause" in ui.words
+        assert "Acknowledge" not in ui.words

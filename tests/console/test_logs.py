@@ -164,3 +164,12 @@ async def test_details_show_the_values_the_differences_and_the_parameters() -> N
         await ui.until(lambda: "port=81 TCP port" in ui.words and "timeline 7" in ui.words)
         for text in ("shop is 2 on node2, but 1 on node1", "Not compared: node3", "timed out on node2"):
             assert text in ui.words
+
+
+async def test_new_lines_of_a_problem_are_not_offered_for_the_next_one(monkeypatch) -> None:
+    monkeypatch.setattr(FakeLogs, "new", (NewLine(WAITING, 58),))
+    async with console(diagnosed_state()) as ui:
+        await ui.until(lambda: "1 new log line" in ui.words)
+        await ui.become(overviews.failover())
+        assert "Find the cause" in ui.words
+        assert "new log line" not in ui.words

@@ -57,11 +57,6 @@ class Card(Panel):
         self._is_planned = False
 
     @property
-    def is_broken(self) -> bool:
-        """True if the card's problem is a fault, and not only a risk."""
-        return self.tone == "broken"
-
-    @property
     def new_line_count(self) -> int:
         """The number of new log lines that are about the problem."""
         excerpt = self.new_lines.excerpt
@@ -110,11 +105,12 @@ class Card(Panel):
         """Return what the doctor has found."""
         state = self._session.state
         diagnosis = state.diagnosis
+        current = state.current_diagnosis
+        self.new_lines.update(current if current is not None and current.problems else None, now)
         if diagnosis is None or state.has_planned_symptoms or is_losing_a_member(ring):
             return []
-        if state.current_diagnosis is None:
+        if current is None:
             return earlier_diagnosis_entries(diagnosis, ring, now)
-        self.new_lines.update(diagnosis if diagnosis.problems else None, now)
         quoted = self.new_lines.lines[:1] if self.new_line_count else ()
         return diagnosis_entries(diagnosis, is_busy=bool(state.busy), new_line=quoted[0].line if quoted else None)
 

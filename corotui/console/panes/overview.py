@@ -33,6 +33,7 @@ from corotui.console.session import UNSAVED_REASON, Session
 from corotui.console.timeline_panel import TimelinePanel
 from corotui.console.widgets import RowList
 from corotui.monitor.events.kinds import EventKind
+from corotui.monitor.health import HealthState
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.overview.model import Overview
 from corotui.monitor.stability.text import recent_events
@@ -291,12 +292,17 @@ class OverviewPane(ClusterPane):
                 last = [shell]
         elif step := next_step_key(self.console, self.style_context.now()):
             first = [step]
-        # Beside something that is broken, the button would seem to acknowledge that.
-        if self.card.has_past or (self.card.has_problem and not self.card.is_broken):
+        if self.card.has_past or (self.card.has_problem and not self._has_present_trouble):
             last.append(acknowledge_key(self.console))
         chosen = self.style_context.keymap.global_keys.get(key_table(self.step), {})
         keys = (*self.with_own_keys(first), *with_own_keys(self._screen_keys(), chosen), *self.with_own_keys(last))
         return [key for key in keys if key.disabled_reason in ("", UNSAVED_REASON)]
+
+    @property
+    def _has_present_trouble(self) -> bool:
+        """Beside a fault or a standby, the key for the past would seem to acknowledge that."""
+        overview = self.console.overview
+        return overview is not None and overview.verdict.state not in (HealthState.HEALTHY, HealthState.AT_RISK)
 
     def _screen_keys(self) -> list[KeyBinding]:
         """Return the keys of the screens that say more about the card's subject."""
@@ -357,7 +363,7 @@ class OverviewPane(ClusterPane):
         add = KeyBinding("a", "add a node", self.console.add_node, about, self.console.refusal(), scope=scope)
         others = (reboot, test, *actions, check, *corosync, add, refresh, self._fold_key())
         acknowledge = acknowledge_key(self.console)
-        if self.card.is_broken:
+        if self._has_present_trouble:
             return (self._fix_key(), logs, shell, *others, acknowledge)
         first = (self._fix_key(), acknowledge)
         if self.card.has_problem or (self.console.overview and self.console.overview.troubles):

@@ -81,7 +81,7 @@ def _describe_services(ring: Ring, nodes: Sequence[OverviewNode]) -> str:
         return disabled
     if unwatched := _unwatched(ring, wanted):
         return f"Pacemaker does not monitor {format_list(unwatched, most=_MAX_NAMES)} now. {_UNKNOWN}"
-    return f"{_describe_running(wanted)} {describe_coverage(ring)}".strip()
+    return f"{_describe_running(wanted, passing_services(ring))} {describe_coverage(ring)}".strip()
 
 
 def _unwatched(ring: Ring, services: Sequence[PacemakerService]) -> list[str]:
@@ -95,12 +95,14 @@ def _unwatched(ring: Ring, services: Sequence[PacemakerService]) -> list[str]:
     return names
 
 
-def _describe_running(wanted: Sequence[PacemakerService]) -> str:
+def _describe_running(wanted: Sequence[PacemakerService], passing: Sequence[str]) -> str:
     # Commits that wait for a lost standby are noticed only after some seconds.
     if alone := [service for service in wanted if service.main.needs_promotion and not service.main.nodes[1:]]:
         names = format_list([service.name for service in alone], most=_MAX_NAMES)
         lacking = "second member" if alone[0].main.has_members else "standby"
         return f"The services are started, but there is no {lacking} of {names}."
+    if all(service.name in passing for service in wanted):
+        return "Clients are probably served."  # a check runs on the node, so it does not test the way there
     if len(wanted) > _MAX_NAMES:
         return f"Pacemaker reports all {len(wanted)} services as started."
     return f"Pacemaker reports {format_list([service.name for service in wanted])} as started."

@@ -15,7 +15,7 @@ MAX_TROUBLES = 3
 CLUSTER = "cluster"
 """The subject of a trouble that concerns no single service, node or link."""
 _NAMES_IN_SENTENCE = 2
-_PLURALS = {"is": "are", "has": "have", "check": "checks", "fails": "fail", "keeps": "keep"}
+_PLURALS = {"is": "are", "has": "have", "check": "checks", "fails": "fail", "keeps": "keep", "link": "links"}
 _NODE_SENTENCES = {
     NodeCondition.HUNG: "no answer from corosync on {names}",
     NodeCondition.UNKNOWN: "the state of {names} is unknown",

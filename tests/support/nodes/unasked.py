@@ -13,7 +13,7 @@ CAUSES = {
     "daemon-stopped": "start corosync on node3",
 }
 """For each fault, words that only the diagnosis has."""
-_SYMPTOMS = ("node3 is lost", "paths down", "stopped on node3")
+_SYMPTOMS = ("node3 is lost", "node3 is cut off", "paths down", "stopped on node3")
 
 
 def seconds_to_cause(ui: Terminal, practice: PracticeCluster, fault: str) -> float:
