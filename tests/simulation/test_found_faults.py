@@ -161,3 +161,18 @@ def test_rollback_that_would_reset_a_node_is_left_to_recover(start: Start) -> No
 def test_single_node_gets_a_second_one(start: Start) -> None:
     driver = start(replace(LAYOUTS["corosync"], size=1))
     assert driver.run("member", "add", "node2", "--yes")["result"] == "done"
+
+
+def test_failover_test_keeps_its_standby_until_a_plan_has_announced_the_return() -> None:
+    run = run_safely("group/test-switchover/stop-is-slow@61,colleague-moves:node3@91/recover+2")
+    stopped, *_, recovered = run.workstation.invocations
+    assert (stopped.code, recovered.code) == (1, 0)
+    assert "node3 stays in standby" in stopped.last_message
+    assert "ends automatically" not in stopped.last_message
+    assert not run.leftovers()
+
+
+def test_abandoned_failover_test_lists_the_standby_that_it_has_kept() -> None:
+    run = run_safely("group/test-switchover/stop-is-slow@61,colleague-moves:node3@91/forget+2")
+    assert "standby" in run.workstation.invocations[-1].last_message
+    assert "automatically" not in run.workstation.invocations[-1].last_message

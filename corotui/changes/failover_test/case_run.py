@@ -25,7 +25,7 @@ from corotui.changes.failover_test.observer import (
     in_background,
 )
 from corotui.changes.failover_test.power import PowerWatch
-from corotui.changes.failover_test.restoration import Restoration
+from corotui.changes.failover_test.restoration import Restoration, StandbyKeptError
 from corotui.changes.failover_test.run import FailoverRun
 from corotui.changes.failover_test.text import describe_fault_done, describe_outcome
 from corotui.changes.failover_test.watch import CaseWatch
@@ -142,6 +142,9 @@ class CaseRun:
             is_complete = self._is_observed
         except HaltedError, LocalWriteError:
             raise
+        except StandbyKeptError as error:
+            test.update(keeps_standby=True)
+            late.append(CaseProblem(CaseProblemKind.DEVIATION, f"{error.what}."))
         except CorotuiError as error:
             late.append(CaseProblem(CaseProblemKind.NO_RETURN, f"{error.what.rstrip('.')}.", error.node or ""))
         finally:

@@ -117,6 +117,11 @@ async def remove_fault(shell: Shell, plan: CasePlan) -> None:
     _raise_failure(await _REMOVE.run(shell, undo), "remove")
 
 
+async def keep_fault(shell: Shell) -> None:
+    """Stop the timer that would end a fault. Idempotent."""
+    _raise_failure(await _REMOVE.run(shell, "true"), "keep")
+
+
 def _raise_failure(result: CommandResult, action: str) -> None:
     if not result.ok:
         lines = lines_of(result.error_text.strip())

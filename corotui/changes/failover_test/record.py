@@ -47,6 +47,8 @@ class FailoverRecord:
     """The operator who has ended the test with `recover`."""
     has_primary: bool = False
     """True if the cluster has a promotable service."""
+    keeps_standby: bool = False
+    """True if the timer of the open case's standby is stopped, because its end would do harm that was not accepted."""
 
     @property
     def lacks_promotion(self) -> bool:
@@ -62,7 +64,12 @@ class FailoverRecord:
     @property
     def leftovers(self) -> tuple[tuple[str, str], ...]:
         """Each node with its state if the test is abandoned."""
-        return () if self.current is None else tuple(_leftovers(self.current.plan))
+        if self.current is None:
+            return ()
+        if self.keeps_standby:
+            node = self.current.plan.target
+            return ((node, f"the node stays in standby; to end that, run `{command('corotui', 'unstandby', node)}`"),)
+        return tuple(_leftovers(self.current.plan))
 
     def to_json(self) -> dict[str, object]:
         """Return the record for the journal."""

@@ -3,29 +3,36 @@
 import time
 from collections.abc import Collection
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from corotui.changes.config.plan.rejoin import predict_rejoin, unknown_rejoin
 from corotui.changes.failover_test.logged import add_log_evidence
-from corotui.changes.failover_test.model import CaseStep
+from corotui.changes.failover_test.model import CasePlan, CaseStep, FailoverCase
 from corotui.changes.failover_test.observer import in_background
 from corotui.changes.failover_test.record import FailoverRecord
-from corotui.changes.failover_test.restoration import Restoration
+from corotui.changes.failover_test.restoration import Restoration, StandbyKeptError
 from corotui.changes.failover_test.run import FailoverRun
 from corotui.changes.failover_test.text import describe_places
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.engine.approve.recovery_plan import RecoveryAction, RecoveryPlan
+from corotui.engine.cycle.moves import SimulatedCycles, simulate_cycles
 from corotui.engine.kind import CheckedRecord, Interrupted
 from corotui.engine.observe.check_log import with_check_failures
 from corotui.engine.observe.deviation_text import describe_downtime, describe_unobserved
 from corotui.engine.observe.hanging_writes import WriteObserver
 from corotui.engine.observe.outages import Availability, ServiceObserver
 from corotui.engine.predict.assumptions import Assumptions
+from corotui.engine.predict.data import data_impacts
 from corotui.engine.predict.impact import Impact, ServiceEffect, ServiceImpact, worst_impacts
 from corotui.engine.predict.resets import stack_of
+from corotui.engine.predict.settings import settings_predictor
 from corotui.engine.predict.situation import Situation
 from corotui.engine.record.takeover import report_after_takeover
+from corotui.errors import WorkError
 from corotui.ssh.fanout import Shells
+from corotui.stack.pacemaker.query import fetch_cib
+from corotui.stack.pacemaker.simulation import simulate
 
 
 async def plan_test_recovery(
@@ -38,6 +45,10 @@ async def plan_test_recovery(
         return RecoveryPlan(RecoveryAction.CLEAN_UP, test.run_id, test.title, undo, sentences=steps)
     case = current.plan
     impact = await _predict(test.record, situation, shells)
+    if situation is not None and (simulated := await _simulate_return(test.record, case, situation, shells)):
+        case = replace(case, returning=simulated.cycles[0].returning)
+        if returned := simulated.simulations[1:]:
+            impact = replace(impact, data=(*impact.data, *data_impacts(returned, {})))
     returning = [
         ServiceImpact(move.service, ServiceEffect.SWITCHES_OVER, sources=move.sources) for move in case.returning
     ]
@@ -62,6 +73,24 @@ async def plan_test_recovery(
         sentences=tuple(sentences),
         assumed=Assumptions(pacemaker=status),
     )
+
+
+async def _simulate_return(
+    record: FailoverRecord, case: CasePlan, situation: Situation, shells: Shells
+) -> SimulatedCycles | None:
+    """Simulate the end of a switchover's standby for the present state. Return None if that is not possible."""
+    status = stack_of(situation.inputs.snapshots).status
+    source = settings_predictor(situation).source
+    if case.case is not FailoverCase.SWITCHOVER or status is None or source is None:
+        return None
+    cycle = next(cycle for cycle in record.cycles if cycle.node == case.target)
+    if not any(node.standby for node in status.nodes if node.name == case.pacemaker_name):
+        return SimulatedCycles((replace(cycle, returning=()),))
+    shell = shells.shell(source)
+    try:
+        return await simulate_cycles([cycle], status, await fetch_cib(shell), partial(simulate, shell))
+    except WorkError:
+        return None  # the test's own prediction stands in, and the guard checks the step again
 
 
 async def _predict(record: FailoverRecord, situation: Situation | None, shells: Shells) -> Impact:
@@ -91,6 +120,9 @@ async def restore_nodes(test: FailoverRun, recovery: RecoveryPlan) -> None:
         async with in_background(restoration.run.supervisor.follow_writes()):
             await _restore(test, restoration)
         await restoration.run.supervisor.see_last_writes()
+    except StandbyKeptError:
+        test.update(keeps_standby=True)
+        raise
     finally:
         outages = with_check_failures(observer.availability.outages, test.context.clients.log.since(current.began))
         result = replace(current, outages=outages, writes=writes.log)

@@ -4,8 +4,8 @@ import asyncio
 from collections.abc import Callable, Collection
 from contextlib import suppress
 
-from corotui.changes.failover_test.faults import remove_fault
-from corotui.changes.failover_test.model import CasePlan
+from corotui.changes.failover_test.faults import keep_fault, remove_fault
+from corotui.changes.failover_test.model import CasePlan, FailoverCase
 from corotui.changes.failover_test.observer import in_background
 from corotui.changes.failover_test.power import PowerWatch
 from corotui.changes.failover_test.record import FailoverRecord
@@ -17,12 +17,14 @@ from corotui.engine.cycle.run import CycleContext, CycleRun
 from corotui.engine.cycle.scores import Probation
 from corotui.engine.cycle.system import BootState
 from corotui.engine.cycle.takeover import stuck_services
+from corotui.engine.guard import Direction, GuardedStep
 from corotui.engine.observe.deviation_text import describe_deviations
 from corotui.engine.observe.deviations import is_about_clients
 from corotui.engine.observe.hanging_writes import WriteObserver
 from corotui.engine.observe.outages import ServiceObserver
 from corotui.engine.observe.supervision import Supervised
 from corotui.engine.observe.waits import HaltedError
+from corotui.engine.obstacle import Ground
 from corotui.engine.predict.assumptions import Assumptions, Instance
 from corotui.engine.predict.sample import Sample
 from corotui.errors import CorotuiError, WorkError
@@ -30,6 +32,8 @@ from corotui.monitor.health import BUSY
 from corotui.ssh.fanout import on_each
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
+from corotui.stack.pacemaker.scenario import Scenario
+from corotui.stack.pacemaker.services import ServiceState
 
 _ATTEMPTS = 3
 """How often a node is brought back. Pacemaker can still fence a node that has just returned."""
@@ -38,6 +42,10 @@ _EXIT_PAUSE = 5.0
 _RUNS_DAEMONS = RemoteScript(
     'shift\nfor name; do [ -n "$(daemon_pids "$name")" ] || exit 1; done\n', name="runs-stack", reuse_shell=True
 )
+
+
+class StandbyKeptError(WorkError):
+    """The guard has refused the end of a switchover's standby, which now lasts until a recovery."""
 
 
 class Restoration:
@@ -67,6 +75,7 @@ class Restoration:
         """The last state of each node that has responded."""
         self.power = PowerWatch(names)
         self._silent: set[str] = set()
+        self._standby_obstacle = ""
 
     async def wait_for_pacemaker(self) -> None:
         """Let Pacemaker finish its reaction, because a fault that ends in the middle of it causes a second failover."""
@@ -88,9 +97,15 @@ class Restoration:
             await gates.wait_until_settled(self.run, find_obstacle)
 
     async def bring_back(self) -> None:
-        """Remove the fault, and wait until the stack runs on all nodes. Raises the error of a node that is missing."""
+        """Remove the fault, and wait until the stack runs on all nodes.
+
+        Raises the error of a node that is missing, or StandbyKeptError.
+        """
         cycles = {cycle.node: cycle for cycle in self._cycles}
         (await on_each(cycles, lambda node: self._bring_back(cycles[node]))).raise_first()
+        if self._standby_obstacle:
+            what = f"corotui did not end the standby of {self._plan.target}, because {self._standby_obstacle}"
+            raise StandbyKeptError(what, changed="")
 
     async def _bring_back(self, cycle: NodeCycle) -> None:
         system = ReturningNode(self.run, cycle)
@@ -128,10 +143,32 @@ class Restoration:
         shell = self.run.shell(node)
         await system.finish_boot()
         if node in self._plan.nodes:
-            await remove_fault(shell, self._plan)
+            await self._end_fault(shell)
         if node in self._reset_nodes or not await _runs_stack(cycle, shell):
             await system.start_corosync()
             await system.start_pacemaker()
+
+    async def _end_fault(self, shell: Shell) -> None:
+        self._standby_obstacle = await self._find_harm_of_return()
+        if self._standby_obstacle:
+            await keep_fault(shell)
+        else:
+            await remove_fault(shell, self._plan)
+
+    async def _find_harm_of_return(self) -> str:
+        """Return why the standby of a switchover must stay, or "". The cluster may have changed since its plan."""
+        if self._plan.case is not FailoverCase.SWITCHOVER:
+            return ""
+        sample = await self.run.query_services()
+        if sample is None or any(service.state is ServiceState.DOWN for service in sample.state.services):
+            return ""  # the standby itself may keep a service down
+        step = GuardedStep(Scenario(ends_standby=(self._plan.pacemaker_name,)), Direction.RETURN)
+        clearance = await self.run.guard.check(step, self.run.live())
+        if clearance.obstacle is None:
+            self.run.guard.admit(clearance)
+            return ""
+        # The plan has said that the fault ends in any case, so only a certain harm overrules that.
+        return clearance.obstacle.reason if clearance.obstacle.ground is Ground.HARM else ""
 
     async def wait_until_healthy(self) -> None:
         """Raise WorkError unless the cluster becomes healthy, and another failure could follow."""

@@ -57,7 +57,9 @@ def _sentences(record: FailoverRecord) -> Iterator[str]:
     if record.remaining:
         verb = "was" if len(record.remaining) == 1 else "were"
         yield f"{format_count(len(record.remaining), 'case')} {verb} not run."
-    if record.is_open:
+    if record.is_open and record.keeps_standby:
+        yield f"{last.plan.target} stays in standby."
+    elif record.is_open:
         yield "A node may still be out of the cluster, and the state of the services is unknown."
         if last.plan.case is not FailoverCase.FENCE:
             yield "The fault ends automatically."
@@ -78,6 +80,8 @@ def _describe_passed(passed: list[CaseResult], *, is_all: bool) -> str:
 def _next_step(record: FailoverRecord, status: RolloutStatus) -> str:
     problems = record.results[-1].problems
     advice = _ADVICE.get(problems[0].kind, _WHY) if problems else ""
+    if record.is_open and record.keeps_standby:
+        return "Run `corotui recover` to see what the end of the standby would do, and to end it."
     if record.is_open and record.results[-1].plan.case.resets_node:
         return f"Switch on any node that is off, then run `corotui recover`. {advice}".rstrip()
     if record.is_open:
