@@ -18,6 +18,7 @@ from concurrent.futures import ProcessPoolExecutor
 from dataclasses import replace
 from functools import partial
 from itertools import repeat
+from multiprocessing.util import get_temp_dir
 from pathlib import Path
 
 from tests.support.simulation import memory
@@ -53,6 +54,7 @@ def main() -> int:
     parser.add_argument("--jobs", type=int, default=os.cpu_count())
     args = parser.parse_args()
     gc.set_threshold(100_000)
+    get_temp_dir()  # multiprocessing removes its directory at exit, so it must not be inside the one below
     with tempfile.TemporaryDirectory() as folder:
         os.environ.setdefault(memory.FILE_VARIABLE, str(Path(folder, "memory.db")))
         tempfile.tempdir = folder  # the workers run no exit handlers
