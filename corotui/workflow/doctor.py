@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import field
 from functools import cached_property
 
-from corotui.changes.fix.result import new_symptoms, still_present, unsolved
+from corotui.changes.fix.result import describe_switchovers, new_symptoms, pending_switchovers, still_present, unsolved
 from corotui.classes import dataclass
 from corotui.cluster.events import Note
 from corotui.cluster.finding import Finding, PacemakerChange
@@ -21,6 +21,7 @@ from corotui.monitor.model import Ring
 from corotui.monitor.verdict.decide import cluster_verdict, saved_verdict
 from corotui.monitor.verdict.model import Verdict
 from corotui.ssh.fanout import Shells
+from corotui.stack.pacemaker.status import Pacemaker
 from corotui.workflow.examiner import Examiner
 from corotui.workflow.failed_fixes import record_failed_fix
 from corotui.workflow.local_state import LocalState
@@ -32,6 +33,7 @@ lazy from corotui.workflow.past_diagnosis import diagnose_time
 _VERIFY_LIMIT = 30.0  # seconds
 _NEW_SYMPTOM_LIMIT = 10.0  # seconds for which a problem that appears after a fix may be transient
 _VERIFY_INTERVAL = 2.0  # seconds between two diagnoses after a fix
+_SWITCHOVER_LIMIT = 60.0  # seconds for which an announced switchover is awaited
 _WAIT_LIMIT = 300.0  # seconds
 _BRIEF_TIMEOUT = 15.0
 """The timeout for diagnosing a failed change before it is rolled back, in seconds."""
@@ -124,12 +126,15 @@ class Doctor(Operations):
             fixed = ()
             continues = True
         async with self.store.busy("waiting for the fix to take effect"):
+            await self._await_switchovers()
             began = time.monotonic()
             while True:
                 self.local.refresh_if_changed()
+                earlier = self._pacemaker
                 case, found = await self.examiner.examine(await self.shells.opening())
                 after = found.findings
                 await self.examiner.conclude(case, found)
+                self._report_switchovers(earlier)
                 remaining = still_present(fixed, after)
                 if continues and not remaining:
                     return
@@ -156,6 +161,29 @@ class Doctor(Operations):
                 self.store.update(fix_failure=FixFailure(str(error), problems[0].key))
             raise error
 
+    @property
+    def _pacemaker(self) -> Pacemaker | None:
+        return None if self._ring is None else self._ring.pacemaker
+
+    def _report_switchovers(self, earlier: Pacemaker | None) -> None:
+        for sentence in describe_switchovers(earlier, self._pacemaker):
+            self.store.report(Note(text=sentence, is_warning=True))
+
+    async def _await_switchovers(self) -> None:
+        """Wait for the switchovers that the fix has announced. One can begin long after the finding is gone."""
+        first = self._pacemaker
+        deadline = time.monotonic() + _SWITCHOVER_LIMIT
+        pending: list[str] = []
+        while self.state.fix_switchovers and not self.store.stop_request.requested:
+            await self.examiner.conclude(*await self.examiner.examine(await self.shells.opening()))
+            pending = list(pending_switchovers(self.state.fix_switchovers, self._pacemaker))
+            if not pending or time.monotonic() > deadline:
+                break
+            await asyncio.sleep(_VERIFY_INTERVAL)
+        self._report_switchovers(first)
+        for sentence in pending:
+            self.store.report(Note(text=sentence, is_warning=True))
+
     async def _follow_incidents(self) -> None:
         """Search the logs again if the result shows an incident. The last search has not seen how it ended."""
         if any(finding.code == INCIDENT for finding in self.state.doctor or ()):
@@ -169,8 +197,10 @@ class Doctor(Operations):
             if self.guidance.awaited != reported:
                 reported = self.guidance.awaited
                 self.store.report(Note(text=f"Waiting for {reported}."))
+            earlier = self._pacemaker
             await asyncio.sleep(_VERIFY_INTERVAL)
             await self.diagnose()
+            self._report_switchovers(earlier)
 
     async def examine_briefly(self, conf: bytes, shells: Shells) -> tuple[Finding, ...]:
         """Return the findings that are available within _BRIEF_TIMEOUT, even if some nodes have not responded."""

@@ -21,6 +21,7 @@ from corotui.changes.fix.impact import (
 from corotui.changes.fix.merging import protect_merge, reconnecting_remedies
 from corotui.changes.fix.notes import note_fixes
 from corotui.changes.fix.remedies import FixFailedError, FixResult, describe_results, run_remedies
+from corotui.changes.fix.result import announced_switchovers
 from corotui.classes import dataclass
 from corotui.cluster.finding import (
     CLONED_NODE,
@@ -300,7 +301,7 @@ class Fixes(Operations):
         fixed = plan.findings if plan.kind is FixKind.FINDINGS else ()
         # Pacemaker fences an unclean node as soon as that node's vote brings quorum back. The next start then works.
         is_preparation = any(reset.node in plan.impact.started for reset in plan.impact.resets)
-        self.store.update(was_fix_preparation=is_preparation)
+        self.store.update(was_fix_preparation=is_preparation, fix_switchovers=announced_switchovers(plan.impact))
         if is_preparation:
             fixed = ()
         began = time.time()

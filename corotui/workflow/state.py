@@ -354,6 +354,8 @@ class WorkflowState:
     fix_failure: FixFailure | None = None
     was_fix_preparation: bool = False
     """True if the last fix has started a node whose fencing its plan announced, so that the start must be repeated."""
+    fix_switchovers: tuple[tuple[str, tuple[str, ...]], ...] = ()
+    """Each service that the plan of the last fix switches over, with its new hosts."""
     evidence: "tuple[NodeEvidence, ...]" = ()
     """The evidence for the doctor's findings, by node."""
     incidents: "IncidentReport | None" = None
@@ -642,6 +644,7 @@ class StateChanges(TypedDict, total=False):
     diagnosis: "Diagnosis | None"
     fix_failure: FixFailure | None
     was_fix_preparation: bool
+    fix_switchovers: tuple[tuple[str, tuple[str, ...]], ...]
     evidence: "tuple[NodeEvidence, ...]"
     incidents: "IncidentReport | None"
     busy: str

@@ -28,6 +28,7 @@ from corotui.engine.predict.actual_state import AS_RECORDED, ActualState, read_a
 from corotui.engine.predict.data import data_impacts, with_replicas_of
 from corotui.engine.predict.expectation import Expectation, placements_of
 from corotui.engine.predict.impact import Impact, Rollback, ServiceEffect
+from corotui.engine.predict.later_switchovers import later_warnings, simulate_later_switchovers
 from corotui.engine.predict.pacemaker_state import read_sample
 from corotui.engine.predict.prediction import Prediction, Predictor, failed_simulation
 from corotui.engine.predict.sample import Sample
@@ -175,9 +176,11 @@ async def forecast_steps(plan: ActionPlan, sample: Sample, run_scheduler: Simula
             simulations.append(await run_scheduler(cib, _with_scores(plan, step, state, cib)))
             state = simulations[-1].after
             cib = simulations[-1].cib
+        later = await simulate_later_switchovers(simulations, run_scheduler)
     except WorkError as error:
         return Forecast(plan, risks=(failed_simulation(sample.state.asked, error),))
-    return Forecast(plan, tuple(simulations))
+    plan = replace(plan, warnings=(*plan.warnings, *later_warnings(later)))
+    return Forecast(plan, tuple(simulations), consequences=later)
 
 
 def _with_scores(plan: ActionPlan, step: ActionStep, state: Pacemaker, cib: CibCopy) -> Scenario:
@@ -243,6 +246,8 @@ def with_impact(forecast: Forecast, sample: Sample, predictor: Predictor) -> Act
         is_uncertain = has_election(simulations) or any(simulation.probed for simulation in simulations)
         is_exact = bool(plan.moved_resource) or not is_uncertain  # a move to any other node has failed
         if plan.gives_up:
+            is_exact = False
+        if forecast.consequences and not plan.moved_resource:  # they can begin before the last query
             is_exact = False
         expectations = [Expectation(placements_of(item.after, failing), is_exact, item.outages) for item in simulations]
         steps = tuple(replace(step, expectation=item) for step, item in zip(steps, expectations, strict=True))

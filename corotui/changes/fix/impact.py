@@ -6,6 +6,7 @@ Remedies that start a daemon are planned as a rollout instead; see `fix_plan.ser
 import time
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 
 from corotui.changes.fix.checks import check_remedies, nodes_of
 from corotui.classes import dataclass
@@ -17,6 +18,7 @@ from corotui.engine.declaration import OtherSources
 from corotui.engine.predict.actual_state import AS_RECORDED, ActualState, read_actual_state
 from corotui.engine.predict.assumptions import NO_ASSUMPTIONS, Assumptions
 from corotui.engine.predict.impact import NO_IMPACT, Impact, QuorumEffect, QuorumImpact
+from corotui.engine.predict.later_switchovers import simulate_later_switchovers
 from corotui.engine.predict.prediction import Predictor, failed_simulation
 from corotui.engine.predict.resets import stack_of
 from corotui.engine.predict.sample import Sample
@@ -96,6 +98,7 @@ async def predict_remedies(
             warning = f"Pacemaker has already decided to fence {format_list(doomed)}. This fix does not prevent that."
             prediction = replace(prediction, warnings=(*prediction.warnings, warning))
             simulation = await simulate(shell, cib, scenario)
+        later = await simulate_later_switchovers([simulation], partial(simulate, shell))
     except WorkError as error:
         risks = tuple(dict.fromkeys((*prediction.risks, failed_simulation(predictor.source, error))))
         return (
@@ -105,9 +108,9 @@ async def predict_remedies(
         )
     actions = tuple(dict.fromkeys((*prediction.actions, *simulation.actions)))
     risks = (*prediction.risks, *takeover_risks(cib.config, [simulation]), *actual.risks)
-    prediction = await predictor.with_services(prediction, [simulation], cib, shells)
+    prediction = await predictor.with_services(replace(prediction, actions=actions), [simulation], cib, shells, later)
     data = worst_data_impacts((*actual.data_impacts(simulation), *prediction.data))
-    impact = predictor.impact_with(replace(prediction, actions=actions, risks=risks, data=data))
+    impact = predictor.impact_with(replace(prediction, risks=risks, data=data))
     return replace(impact, is_simulated=not impact.is_unknown), (*prediction.warnings, *actual.warnings), actual
 
 

@@ -41,7 +41,9 @@ def data_impacts(
                 if resource.name in first and _loses_primary(resource, after.get(resource.name), simulation.before):
                     known = replace(resource, replicas=first[resource.name].replicas)
                     targets = _next_primaries(after[resource.name])
-                    if set(resource.serving).isdisjoint(simulation.fenced):
+                    if not targets:
+                        impacts += _vacancy_impacts(name, known, after[resource.name])
+                    elif set(resource.serving).isdisjoint(simulation.fenced):
                         impacts += _switchover_impacts(name, known, targets, has_check=name in ready_commands)
                     else:
                         impacts += crash_impacts(name, known, targets)
@@ -65,6 +67,17 @@ def _loses_primary(before: Resource, after: Resource | None, state: Pacemaker) -
         return False
     online = {node.name for node in state.nodes if node.online and not node.unclean}
     return bool(online.intersection(before.serving).difference(after.serving))
+
+
+def _vacancy_impacts(service: str, before: Resource, after: Resource) -> Iterator[DataImpact]:
+    """Yield the risks if no node is promoted. The agent can still choose any standby that runs, whatever its score.
+
+    PAF does that even after the former primary has returned, in the election that precedes each promotion.
+    """
+    for node in after.working:
+        replica = before.replicas.get(node)
+        if replica is not None and replica.state.is_fault:
+            yield DataImpact(service, DataEffect.AT_RISK, replica.describe(node))
 
 
 def _switchover_impacts(
@@ -98,10 +111,14 @@ def _switchover_impacts(
 def nodes_to_check(service: PacemakerService, simulation: Simulation, *, checks_standbys: bool) -> list[str]:
     """Return the nodes that take a service over. With `checks_standbys`, add those left when an instance stops."""
     after = next((item for item in simulation.after.services if item.name == service.name), None)
-    if after is None or not service.is_working or not after.is_working:
+    if after is None:
         return []
     old = leading_resource(service)
     new = leading_resource(after)
+    # A primary has the newest data even while its address is down.
+    has_primary = old.needs_promotion and old.is_serving and new.is_serving
+    if not has_primary and not (service.is_working and after.is_working):
+        return []
     nodes: list[str] = []
     if not set(old.serving).issubset(new.serving):
         nodes += new.serving

@@ -6,7 +6,7 @@ A change that does not stop or start Pacemaker and does not affect its quorum ne
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from functools import cached_property
+from functools import cached_property, partial
 
 from corotui.classes import dataclass
 from corotui.cluster.finding import Severity
@@ -32,6 +32,7 @@ from corotui.engine.predict.impact import (
     worst_impacts,
 )
 from corotui.engine.predict.impact_text import describe_actions
+from corotui.engine.predict.later_switchovers import later_warnings, simulate_later_switchovers
 from corotui.engine.predict.lock_files import without_locked_starts
 from corotui.engine.predict.resets import ChangeContext, covers_all_nodes, stack_of, unclean_among
 from corotui.engine.predict.service_impacts import simulated_impacts, untouched_impacts
@@ -254,15 +255,17 @@ class Predictor:
         joining = self._named([name for name in self.context.pacemaker_starts if name not in self._running])
         awaited += [NodeAttribute(node, name) for node in joining for name in original.config.rule_attributes]
         prediction = evaluate_stages(self.stages, simulations, awaited)
+        later = await simulate_later_switchovers(simulations, partial(simulate, shell))
         warnings = (
             *leftover_fencing(original.config, self._named(self.impact.removed)),
             *agent_warnings(simulations),
         )
         risks += takeover_risks(original.config, simulations)
-        services = simulated_impacts(self.stages, simulations, () if self.impact.removed else self.impact.stopped)
+        stopped = () if self.impact.removed else self.impact.stopped
+        services = simulated_impacts([*self.stages, *[Stage()] * len(later)], [*simulations, *later], stopped)
         if prediction.expectation is not None and not prediction.expectation.is_exact:
             services = tuple(service.repeated(len(self.impact.restarted)) for service in services)
-        return replace(
+        prediction = replace(
             prediction,
             warnings=warnings,
             risks=tuple(dict.fromkeys(risks)),
@@ -270,17 +273,24 @@ class Predictor:
             blocked_shutdowns=self._blocked_shutdowns(simulations),
             data=data_impacts(simulations, self.context.ready_commands),
         )
+        return with_later_actions(prediction, later)
 
     async def with_services(
-        self, prediction: Prediction, simulations: list[Simulation], cib: CibCopy, shells: Shells
+        self,
+        prediction: Prediction,
+        simulations: list[Simulation],
+        cib: CibCopy,
+        shells: Shells,
+        later: Sequence[Simulation] = (),
     ) -> Prediction:
-        """Add what successive edits of the CIB do to the services and their data."""
+        """Add what successive edits of the CIB do to the services and their data. `later` switchovers lose no data."""
         if not simulations:
             return prediction
         simulations = await self._with_replicas(simulations, cib, shells)
-        services = (*(prediction.services or ()), *simulated_impacts([Stage()] * len(simulations), simulations))
+        announced = (*simulations, *later)
+        services = (*(prediction.services or ()), *simulated_impacts([Stage()] * len(announced), announced))
         data = (*prediction.data, *data_impacts(simulations, self.context.ready_commands))
-        return replace(prediction, services=services, data=data)
+        return with_later_actions(replace(prediction, services=services, data=data), later)
 
     async def _with_replicas(self, simulations: list[Simulation], cib: CibCopy, shells: Shells) -> list[Simulation]:
         """Return the simulations with the state of the replication, which is queried only if a service may move."""
@@ -366,6 +376,18 @@ class Predictor:
             return False
         # The scheduler requests none without any device, so that gap would only show that the CIB has changed since.
         return fence_coverage(stack.cib, action.node, stack.status).gap not in (None, CoverageGap.NO_DEVICE)
+
+
+def with_later_actions(prediction: Prediction, later: Sequence[Simulation]) -> Prediction:
+    """Add the actions of later switchovers, and the warnings about them. Pure."""
+    if not later:
+        return prediction
+    expectation = prediction.expectation
+    if expectation is not None:  # a switchover can begin before the last query
+        expectation = replace(expectation, is_exact=False)
+    actions = (*prediction.actions, *(action for simulation in later for action in simulation.actions))
+    warnings = (*prediction.warnings, *later_warnings(later))
+    return replace(prediction, actions=actions, expectation=expectation, warnings=warnings)
 
 
 async def _late_block_risks(shell: Shell, cib: CibCopy, scenario: Scenario, simulation: Simulation) -> list[StackRisk]:

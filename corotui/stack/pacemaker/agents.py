@@ -76,6 +76,8 @@ class AgentTraits:
     """True if the agent compares the standbys, and lets only the most advanced one take over."""
     scores_after_sync: bool = False
     """True if an instance that has just started is not promoted before it has the primary's data."""
+    standby_score: int = 0
+    """The promotion score of the best standby, or 0 if it is not known."""
 
     @property
     def is_known(self) -> bool:
@@ -142,6 +144,7 @@ _AGENTS = {
         software=Software.PAF,
         elects_newest=True,
         scores_after_sync=True,
+        standby_score=1000,
     ),
     "redis": AgentTraits("resource-agents 4.12, redis_monitor: the score is set once", software=Software.REDIS),
     "galera": AgentTraits(

@@ -1,6 +1,6 @@
 """Where a service runs, and which of its resources decides that. Pure."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 
 from corotui.cluster.phrasing import format_list
 from corotui.stack.pacemaker.agents import traits_of
@@ -41,6 +41,18 @@ def hosts_of(service: PacemakerService, state: Pacemaker) -> tuple[str, ...]:
     nodes = resource.serving or resource.promoted
     hosts = state.container_hosts
     return tuple(sorted(hosts.get(node) or node for node in nodes))
+
+
+def changed_primaries(before: Pacemaker, after: Pacemaker) -> Iterator[tuple[str, tuple[str, ...], tuple[str, ...]]]:
+    """Yield the name and the old and new hosts of each service whose primary has lost its role."""
+    later = {service.name: service for service in after.services}
+    for service in before.services:
+        if not service.main.needs_promotion or service.name not in later:
+            continue
+        old = hosts_of(service, before)
+        new = hosts_of(later[service.name], after)
+        if not set(old).issubset(new):
+            yield service.name, old, new
 
 
 def describe_place(service: PacemakerService, state: Pacemaker) -> str:
