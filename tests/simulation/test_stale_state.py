@@ -166,6 +166,15 @@ def test_node_does_not_boot_with_an_enabled_unit_of_a_resource(start: Start, lin
     assert "resource-twice" not in str(driver.last.documents)
 
 
+@pytest.mark.parametrize("command", ["restart", "reboot"])
+def test_node_whose_conf_is_damaged_is_not_taken_down(start: Start, command: str) -> None:
+    driver = start("corosync")
+    node = driver.cluster.nodes["node3"]
+    node.write("/etc/corosync/corosync.conf", node.loaded_conf + b"logging {\n")
+    assert driver.refusal_codes(command, "node3") == ["conf-refused"]
+    driver.plan(command, "node2")
+
+
 def test_node_whose_corosync_is_masked_is_not_rebooted(start: Start, monkeypatch: pytest.MonkeyPatch) -> None:
     driver = start(SINGLE)
     driver.place_service("node1")

@@ -746,3 +746,13 @@ async def test_quorum_device_faults_are_reported(nodes: Nodes, case: str, found:
     # The cluster directory still has the old cluster name, which produces a separate finding.
     results = [finding for finding in await findings(nodes) if finding.code != "conf-not-applied"]
     assert [(finding.code, finding.node) for finding in results] == found
+
+
+async def test_conf_that_a_running_corosync_would_reject_is_reported(nodes: Nodes) -> None:
+    good = conf_of(nodes["node1"])
+    text = good.decode()
+    nodes["node3"].conf(text, f"{text}logging {{\n")
+    found = [finding for finding in await findings(nodes, conf=good) if finding.code == "conf-refused"]
+    assert [(finding.node, finding.remedies[0].action) for finding in found] == [("node3", CopyConf(None))]
+    assert not found[0].remedies[0].starts_daemon
+    assert "Missing closing brace" in found[0].evidence[0].text

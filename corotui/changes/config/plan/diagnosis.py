@@ -11,8 +11,9 @@ from dataclasses import replace
 from corotui.changes.config.model import Plan
 from corotui.cluster.commands import command
 from corotui.cluster.finding import SPLIT_BRAIN, Finding
+from corotui.conf.version import Version
 from corotui.engine.approve.refusal import Override, Refusal
-from corotui.engine.nodes.node_plan import STARTS, ServiceAction
+from corotui.engine.nodes.node_plan import STARTS, ConfAction, ServiceAction
 from corotui.engine.predict.inputs import PlanInputs
 from corotui.engine.predict.resets import stack_of, stopped_pacemakers
 from corotui.errors import CorotuiError, known_errors
@@ -54,7 +55,7 @@ async def with_diagnosis(plan: Plan, shells: Shells, inputs: PlanInputs, repaire
             )
         except* CorotuiError as failure:
             plan = replace(plan, warnings=(*plan.warnings, _unread_logs(failure)))
-    steps = PlannedSteps(can_merge, restarts, starts)
+    steps = PlannedSteps(can_merge, restarts, starts, _kept_confs(plan, inputs, restarts))
     errors = errors_against(steps, _context(inputs), logs, stack_of(inputs.snapshots).cib, now)
     refusals = [_refusal(error) for error in errors if not _is_reinstalled(plan, error)]
     return replace(plan, failed_checks=(*refusals, *plan.failed_checks))
@@ -70,6 +71,17 @@ async def _with_second_instances(plan: Plan, shells: Shells, inputs: PlanInputs)
     found = await check_running(state, cib, shells, names)
     warnings = (*plan.warnings, *found.warnings)
     return replace(plan, failed_checks=(*found.refusals, *plan.failed_checks), warnings=warnings)
+
+
+def _kept_confs(plan: Plan, inputs: PlanInputs, restarts: Collection[str]) -> dict[str, tuple[bytes, Version]]:
+    kept = {}
+    for node in plan.nodes:
+        if node.name not in restarts or node.conf_action is not ConfAction.KEEP:
+            continue
+        conf = inputs.snapshots[node.name].conf
+        if conf is not None and node.release is not None:
+            kept[node.name] = (conf, node.release)
+    return kept
 
 
 def _fenceable_starts(plan: Plan, inputs: PlanInputs) -> tuple[str, ...]:

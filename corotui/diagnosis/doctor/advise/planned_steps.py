@@ -5,17 +5,20 @@ wait for another. They are the doctor's own, and the doctor withholds its fixes 
 Only the checks that conclude nothing from the absence of evidence can run here, because a plan reads less.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
 from corotui.classes import dataclass
+from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import SPLIT_BRAIN, Finding, Severity
 from corotui.cluster.finding_codes import part_of
 from corotui.cluster.subject import Part
 from corotui.conf.constants import BASE_PORT
+from corotui.conf.version import Version
 from corotui.diagnosis.doctor.checks.daemon import service_unusable
 from corotui.diagnosis.doctor.checks.failing_stops import failing_stops
 from corotui.diagnosis.doctor.checks.fencing_loops import fencing_loops
+from corotui.diagnosis.doctor.checks.files import CONF_REFUSED, predict_rejection
 from corotui.diagnosis.doctor.checks.quorum import split_brain
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.diagnosis.incidents.model import IncidentReport
@@ -36,6 +39,8 @@ class PlannedSteps:
     """The members that leave the cluster and have to return, except those that the change repairs first."""
     pacemaker_starts: tuple[str, ...] = ()
     """The nodes on which a stopped Pacemaker starts, by their Pacemaker names."""
+    kept_confs: Mapping[str, tuple[bytes, Version]] = frozendict()
+    """The corosync.conf and the release of each restarting member whose file the change does not replace."""
 
 
 def errors_against(
@@ -46,6 +51,11 @@ def errors_against(
         yield from (finding for finding in split_brain(context) if finding.code == SPLIT_BRAIN)
     if steps.restarts:
         yield from _failing_starts(steps.restarts, context)
+    for name, (conf, release) in steps.kept_confs.items():
+        if error := predict_rejection(conf, release):
+            what = f"corosync on {name} would reject its corosync.conf ({error})."
+            why = f"After its stop, {name} could not return to the cluster."
+            yield Finding(Severity.ERROR, CONF_REFUSED, what, name, why=why, basis=SEEN)
     if steps.pacemaker_starts:
         yield from failing_stops(context, logs.incidents, logs.changes, cib)
         for finding in fencing_loops(context, logs.incidents, now):

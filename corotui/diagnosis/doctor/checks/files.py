@@ -10,9 +10,11 @@ from corotui.cluster.limits import joined
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.redaction import redact_option
 from corotui.cluster.subject import Part, Subject, subjects_on
-from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
+from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH, DEFAULT_RELEASE
 from corotui.conf.document import hidden_node_line, parse
 from corotui.conf.semantic_diff import SettingChange
+from corotui.conf.verdict import predict_errors
+from corotui.conf.version import Version, version_or_none
 from corotui.diagnosis.doctor.checks.shared import remedies
 from corotui.diagnosis.doctor.checks.shared.traffic import are_disconnected, describe_redundancy
 from corotui.diagnosis.doctor.collect.context import (
@@ -32,6 +34,7 @@ from corotui.stack.messages import last_line
 
 NOT_APPLIED = "conf-not-applied"
 """Finding code reported when the cluster directory's corosync.conf differs from the file on the nodes."""
+CONF_REFUSED = "conf-refused"
 SCHED_RR = "system.sched_rr"
 _NAME = "totem.cluster_name"
 _CONF_OPTION = regex(r" -f?c ?(\S+)")
@@ -83,21 +86,59 @@ def not_a_member(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Find
     )
 
 
-def nodelist_damaged(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
-    """`conf-refused`: corosync still runs, but its file has a wrong brace that hides nodes."""
-    line = hidden_node_line(parse(node.conf or b""))
-    if line is None:
+def conf_damaged(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:
+    """`conf-refused`: corosync still runs, but would reject its file, or a wrong brace in that file hides nodes."""
+    if node.conf is None:
+        return
+    release = version_or_none(node.view.corosync_version) or DEFAULT_RELEASE
+    # The daemon has accepted the values in a file that it has loaded, whatever the prediction is.
+    is_edited = node.loaded.is_modified_since_start("corosync", CONF_PATH)
+    evidence: tuple[Evidence, ...] = ()
+    if (line := hidden_node_line(parse(node.conf))) is not None:
+        what = f"corosync.conf on {node.name} has a wrong brace before the node at line {line}."
+        fixes = remedies.conf_remedies(context, node)
+    elif error := predict_rejection(node.conf, release, checks_values=is_edited):
+        what = f"corosync on {node.name} would reject its corosync.conf at the next start."
+        evidence = (Evidence(error, node.name, "corosync.conf"),)
+        fixes = _repair_remedies(context, node, release)
+    else:
         return
     is_shared = node.view.pmxcfs is not None and not node.view.pmxcfs.conf_differs
     yield Finding(
         Severity.WARNING,
-        "conf-refused",
-        f"corosync.conf on {node.name} has a wrong brace before the node at line {line}.",
+        CONF_REFUSED,
+        what,
         why="corosync keeps its old settings, but will not start again with this file.",
-        remedies=(remedies.CORRECT_SHARED_CONF,) if is_shared else remedies.conf_remedies(context, node),
+        evidence=evidence,
+        remedies=(remedies.CORRECT_SHARED_CONF,) if is_shared else fixes,
         breaks=(Subject(Part.LOADED_CONF, node.name),),
         basis=SEEN,
     )
+
+
+def predict_rejection(conf: bytes, release: Version, *, checks_values: bool = True) -> str:
+    """Return the first error of `corosync -t` for a file, or "". Without `checks_values`, only the syntax counts."""
+    predicted = predict_errors(parse(conf), release)
+    errors = list(predicted.parse_errors)
+    if checks_values:
+        errors += predicted.test_errors
+    if not errors:
+        return ""
+    return f"line {errors[0].line}: {errors[0].text}" if errors[0].line else errors[0].text
+
+
+def _repair_remedies(context: DiagnosisContext, node: NodeEvidence, release: Version) -> tuple[Remedy, ...]:
+    """Return the remedy for a file that the running corosync would reject."""
+    reference = context.reference_conf
+    copy = remedies.copy_conf(context, node)
+    if reference is None or copy is None or predict_rejection(reference, release):
+        manual = f"Edit {CONF_PATH} on {node.name} until `corosync -t` accepts it."
+        return (Remedy(f"correct corosync.conf on {node.name}", node.name, manual=manual),)
+    if context.is_outside_ring(node.name) or context.unloaded_changes(node, reference):
+        return remedies.conf_remedies(context, node)
+    action, source = copy
+    impact = f"corosync on {node.name} will keep running with its current settings"
+    return (Remedy(f"copy {source} to {node.name}", node.name, consequence=impact, action=action),)
 
 
 def conf_missing(context: DiagnosisContext, node: NodeEvidence) -> Iterator[Finding]:

@@ -134,7 +134,7 @@ _CHECKS: tuple[ClusterCheck, ...] = (
     network.firewall_rules,
     # A node's files, followed by faults that may be their consequences.
     _per_node(files.not_configured, lambda node: node.reachable),
-    _per_node(files.nodelist_damaged, lambda node: node.is_running),
+    _per_node(files.conf_damaged, lambda node: node.is_running),
     files.authkey_wrong,
     _per_node(files.conf_missing, lambda node: node.has_complete_facts),
     partial(files.conf_differs, splits_ring=True),
