@@ -42,6 +42,10 @@ CASES = {
         "node3 was lost; fencing with ipmi, timeout 60 s.",
     ),
     "no quorum": (changed(FENCING_NODE, quorate=False), "node3 was lost; Pacemaker is waiting for quorum."),
+    "maintenance": (
+        changed(FENCING_NODE, maintenance=True, pending_fencing=()),
+        "node3 was lost; Pacemaker fences no node in maintenance mode.",
+    ),
     "no device": (
         replace(FENCING_NODE, cib=replace(FENCING_NODE.cib, devices=()), scheduler=None),
         "node3 was lost; waiting for a way to fence node3.",

@@ -148,6 +148,12 @@ def test_unclean_node_needs_no_confirmation_with_watchdog_fencing(load: Load) ->
     assert findings(load("unfenceable"))[0].remedies
 
 
+def test_unclean_node_is_not_awaiting_a_fencing_in_maintenance_mode(load: Load) -> None:
+    state = replace(load("watchdog-unclean"), maintenance=True)
+    (finding,) = (finding for finding in findings(state) if finding.code == "node-unclean")
+    assert finding.why.endswith("Pacemaker does not fence the node until maintenance mode ends.")
+
+
 def test_unclean_remote_node_is_an_error(load: Load) -> None:
     (finding,) = findings(load("remote-unclean"))
     assert (finding.severity, finding.node) == (Severity.ERROR, "edge")

@@ -29,6 +29,8 @@ def describe_failover(ring: Ring, now: float) -> str:
     clauses = []
     if lost := [node.name for node in unclean if not node.online]:
         clauses.append(f"{format_list(lost, most=_MOST)} {conjugate('was', lost)} lost")
+    if unclean and all(state.defers_fencing(node.name) for node in unclean):
+        return f"{'; '.join((*clauses, 'Pacemaker fences no node in maintenance mode'))}."
     if unclean and not state.may_run_resources:
         return f"{'; '.join((*clauses, 'Pacemaker is waiting for quorum'))}."
     clauses += [_fencing(ring, state, node.name, now, is_named=lost != [node.name]) for node in unclean[:_MOST]]

@@ -325,6 +325,10 @@ def _unclean(state: Pacemaker, node: PacemakerNode, *, is_member: bool, answers_
     elif attempts:
         reason = f": {attempts[0].reason}" if attempts[0].reason else ""
         why = f"Fencing failed {format_count(len(attempts), 'time')}{reason}."
+    elif state.defers_fencing(node.name):
+        why = "Pacemaker does not fence the node until maintenance mode ends."
+        if state.may_use_watchdog and not state.fence_devices:  # it needs no confirmation then either
+            remedies = ()
     elif fencing_awaits_quorum(state, node.name):
         why = "Pacemaker does not fence the node while the cluster has no quorum."
     elif state.fence_devices:

@@ -202,7 +202,7 @@ class PacemakerView:
         """True if the fencing of an unclean node is running or scheduled, or if the scheduler could not be asked."""
         if node in self.state.pending_fencing or node in self.scheduler.fence_reasons:
             return True
-        return self.state.fences and self.scheduler.allowed_nodes is None
+        return self.state.fences and not self.state.maintenance and self.scheduler.allowed_nodes is None
 
     def attribute(self, node: str, name: str) -> str | None:
         """Return a node attribute, or None if it is not set."""

@@ -35,7 +35,7 @@ class AwaitedOperation:
 def running_operations(state: Pacemaker, cib: CibCopy) -> list[AwaitedOperation]:
     """Return the fencings and the operations that have not ended."""
     # A status that was derived from a copy of the CIB has no fence history.
-    unclean = [node.name for node in state.nodes if node.unclean and state.fences]
+    unclean = [node.name for node in state.nodes if node.unclean and state.fences and not state.maintenance]
     running = [AwaitedOperation(FENCING, name) for name in (*state.pending_fencing, *unclean)]
     online = state.online_names.union(cib.history.online)
     running += [

@@ -212,6 +212,10 @@ class Pacemaker:
         """True unless the partition waits for quorum."""
         return self.quorate or self.no_quorum_policy == "ignore"
 
+    def defers_fencing(self, node: str) -> bool:
+        """True if the cluster's maintenance mode keeps Pacemaker from fencing a node, and no request is pending."""
+        return self.maintenance and node not in self.pending_fencing
+
     @property
     def holds_on_online_nodes(self) -> list[Ban]:
         """The constraints with which the doctor still keeps a resource off a node that has returned."""
