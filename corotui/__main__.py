@@ -5,6 +5,7 @@ import sys
 lazy import ctypes
 lazy import gc
 lazy import resource
+lazy import shutil
 lazy import warnings
 lazy from contextlib import suppress
 lazy from importlib.util import find_spec
@@ -14,6 +15,7 @@ lazy from corotui.bootstrap import run_in_venv
 lazy from corotui.cli.completion import print_candidates
 lazy from corotui.cli.main import main as command_line
 lazy from corotui.cli.main import report_lost_output
+lazy from corotui.cluster.suggestions import PROGRAM_VARIABLE
 lazy from corotui.memory import share_one_heap
 
 _PR_SET_DUMPABLE = 4  # prctl(2)
@@ -46,9 +48,17 @@ def main() -> int:
         libraries.append("netifaces")
     if any(find_spec(name) is None for name in libraries):
         run_in_venv("corotui", sys.argv[1:])
+    choose_program()
     code = command_line(sys.argv[1:])
     gc.freeze()  # otherwise Python searches all objects for garbage before it exits
     return code
+
+
+def choose_program() -> None:
+    """Make suggested commands begin with `python3 -m corotui` if that is how corotui runs. A clone has no command."""
+    is_module = sys.argv[0].endswith("__main__.py")
+    if is_module and PROGRAM_VARIABLE not in os.environ and shutil.which("corotui") is None:
+        os.environ[PROGRAM_VARIABLE] = "python3 -m corotui"
 
 
 def open_closed_streams() -> None:

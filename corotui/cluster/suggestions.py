@@ -4,6 +4,7 @@ Planners and checks do not know how the operator has named the cluster. They put
 cluster, and the interface completes it. The console shows a key instead, if one of its screens does the same.
 """
 
+import os
 import re
 from collections.abc import Mapping
 from dataclasses import field
@@ -12,6 +13,11 @@ from corotui.classes import dataclass
 from corotui.cluster.commands import command
 from corotui.patterns import regex
 
+PROGRAM_VARIABLE = "COROTUI_PROGRAM"
+"""The environment variable with the words that start corotui in the operator's shell."""
+_PROGRAM = "corotui"
+_QUOTED_COMMAND = regex(r"``.*?``+|(`corotui [^`]*`|(?<=\brun: )corotui .*)")
+_PROGRAM_WORD = regex(r"(?:^|(?<=^`)|(?<=&& )|(?<=[;:] ))corotui(?= )")
 _SUGGESTION = regex(
     r"``.*?``+|"  # see `verbatim`
     r"(`corotui (?:apply|build|check|cleanup|doctor|facts|failover-test|history|move|network|plan|pull|ready|reboot"
@@ -30,6 +36,12 @@ _OWN_CONF = "`corotui conf check corosync.conf"  # the cluster directory's file
 _NAMES_ITS_INPUT = regex(
     r"`corotui (?:doctor|review|why) --from|`corotui doctor HOST|`corotui recover '?/| --(?:all|help)[ `]| DIR\b"
 )
+
+
+def with_program(line: str) -> str:
+    """Return a line of shell commands in which each call of corotui works in the operator's shell."""
+    program = os.environ.get(PROGRAM_VARIABLE) or _PROGRAM
+    return _PROGRAM_WORD.sub(lambda _: program, line)
 
 
 def verbatim(line: str) -> str:
@@ -60,7 +72,12 @@ class Target:
     """In the console: the screen that takes the place of each command."""
 
     def complete(self, text: str) -> str:
-        """Return the text with this cluster in each suggested command that takes one."""
+        """Return the text with the working program in each suggested command, and this cluster if it takes one."""
+        if "corotui " not in text:
+            return text
+        return _QUOTED_COMMAND.sub(_complete_program, self._add_cluster(text))
+
+    def _add_cluster(self, text: str) -> str:
         if "`corotui " not in text:
             return text
         if self.screens:
@@ -95,6 +112,10 @@ class Target:
         place = [] if self.place == "." else [self.place]
         words = command(*place, *self.login_options)
         return f"{suggestion[1]} {words}{suggestion[2]}" if words else suggestion[0]
+
+
+def _complete_program(suggestion: re.Match[str]) -> str:
+    return suggestion[0] if suggestion[1] is None else with_program(suggestion[1])
 
 
 NO_TARGET = Target()

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from corotui.classes import dataclass
 from corotui.cluster.finding import Severity
+from corotui.cluster.suggestions import NO_TARGET, with_program
 from corotui.console.help_topics import help_topic
 from corotui.console.main_screen import MainScreen
 from corotui.console.render.layout import RenderContext, Row, StyledLine, faint
@@ -132,6 +133,11 @@ class Instructions(NamedTuple):
 
 def instructions(tour: Tour, state: WorkflowState, scene: Scene = _STEP_PANE) -> Instructions:
     """Return the instructions for the current stage of the tour."""
+    page = _page(tour, state, scene)
+    return page._replace(why=NO_TARGET.complete(page.why), shell=with_program(page.shell))
+
+
+def _page(tour: Tour, state: WorkflowState, scene: Scene) -> Instructions:
     flag = name_flag(state.cluster.name)
     match tour.stage:
         case TourStage.SET_UP:

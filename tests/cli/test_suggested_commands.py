@@ -1,14 +1,17 @@
 """The commands that messages suggest work when they are pasted."""
 
 import ast
+import os
 import re
 import shlex
+import subprocess
+import sys
 
 import pytest
 
 from corotui.changes.reboot.plan_text import quoted_command
 from corotui.cli.definitions import COMMANDS
-from corotui.cluster.suggestions import Target
+from corotui.cluster.suggestions import PROGRAM_VARIABLE, Target
 from corotui.console.keys import NO_KEY
 from corotui.console.navigation import screens_by_command
 from corotui.directory.directory import Directory
@@ -122,3 +125,34 @@ def test_operators_own_command_is_shown_as_it_runs(line: str) -> None:
 def test_console_shows_a_key_for_a_command_that_one_of_its_screens_replaces(text: str, expected: str) -> None:
     screens = screens_by_command("doctor", {"5": "f5", "1": NO_KEY}, "r")
     assert Target("db", screens=screens).complete(text) == expected
+
+
+@pytest.mark.parametrize(
+    ("target", "text", "expected"),
+    [
+        (Target("db"), "Run `corotui doctor`.", "Run `python3 -m corotui doctor db`."),
+        (Target(), "See `corotui man quorum`.", "See `python3 -m corotui man quorum`."),
+        (Target(), "To open the console, run: corotui db", "To open the console, run: python3 -m corotui db"),
+        (
+            Target("node1", new_directory="db"),
+            "`corotui recover`",
+            "`python3 -m corotui adopt db node1 && python3 -m corotui recover db`",
+        ),
+        (Target("db"), "corotui runs ``corotui status`` there.", "corotui runs ``corotui status`` there."),
+    ],
+)
+def test_suggestion_names_the_program_of_a_clone(monkeypatch, target: Target, text: str, expected: str) -> None:
+    monkeypatch.setenv(PROGRAM_VARIABLE, "python3 -m corotui")
+    assert target.complete(text) == expected
+    assert target.complete(expected) == expected
+
+
+@pytest.mark.parametrize(("is_installed", "program"), [(False, "python3 -m corotui"), (True, "corotui")])
+def test_module_suggests_itself_unless_the_command_is_installed(tmp_path, is_installed: bool, program: str) -> None:
+    if is_installed:
+        (tmp_path / "corotui").touch(mode=0o755)
+    environment = {name: value for name, value in os.environ.items() if name != PROGRAM_VARIABLE}
+    line = [sys.executable, "-m", "corotui", "status", str(tmp_path / "missing")]
+    environment["PATH"] = str(tmp_path)
+    result = subprocess.run(line, env=environment, cwd=CHECKOUT, capture_output=True, text=True, check=False)
+    assert f"`{program} new " in result.stderr

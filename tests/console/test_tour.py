@@ -82,6 +82,14 @@ async def test_tour_shows_the_purpose_and_shell_commands_of_a_step() -> None:
         assert "shell  corotui check" in ui.text
 
 
+def test_last_page_names_the_program_of_a_clone(monkeypatch) -> None:
+    monkeypatch.setenv("COROTUI_PROGRAM", "python3 -m corotui")
+    page = instructions(Tour("node3", TourStage.END), RING)
+    assert "`python3 -m corotui practice down" in page.why
+    assert page.shell.startswith("python3 -m corotui practice drill")
+    assert page.shell.endswith(": python3 -m corotui new DIR USER@HOST")
+
+
 def test_every_tour_page_has_a_distinct_explanation_and_fits_80_columns() -> None:
     pages = [instructions(Tour("node3"), console_states.at(step, RING)) for step in Step]
     pages += [instructions(Tour("node3", stage), RING) for stage in TourStage if stage is not TourStage.SET_UP]

@@ -175,10 +175,9 @@ def _console(args: argparse.Namespace, out: Output) -> int:
         )
     options = ["--tour"] if args.action == "tour" else []
     directory = _directory(args, out)
-    program = "corotui" if shutil.which("corotui") else "python3 -m corotui"  # a clone installs no command
     out.info(
         "The nodes keep running after you quit the console. "
-        f"Run `{program} practice down{name_flag(args.name)}` to remove them."
+        f"Run `corotui practice down{name_flag(args.name)}` to remove them."
     )
     exec_corotui(*options, directory)  # the console has its own event loop
 
