@@ -315,6 +315,8 @@ async def change_corosync(node: NodePlan, shell: Shell) -> str:
     await _start(node, shell, is_restart=action is ServiceAction.RESTART)
     if node.dlm:
         (await shell.run(manager.command("start", "dlm"), privileged=True, timeout=LIMIT)).expect()
+    if node.is_rollback and node.service_action is ServiceAction.RESTART and not node.was_in_ring:
+        return "restarted corosync with its previous configuration"
     return "restarted corosync" if node.rejoins else "started corosync"
 
 

@@ -158,6 +158,9 @@ def _describe_outcome(service: ServiceImpact, impact: Impact, nodes: Sequence[st
             return "The outcome for {} is unknown."
         case ServiceEffect.INTERRUPTED:
             return f"{{}} will be down during the change, {until}." if awaited else "{} will be down during the change."
+        case ServiceEffect.SWITCHES_OVER if place and _returns(service) and not impact.restarted:
+            waiting = _describe_waiting(service, impact)
+            return f"{{}} will switch over and then return to {place}, which interrupts clients twice.{waiting}"
         case ServiceEffect.SWITCHES_OVER:
             target = f" to {place}" if place and not impact.restarted else ""  # a rolling restart can move it twice
             return f"{{}} will switch over{target}, which interrupts clients.{_describe_waiting(service, impact)}"
@@ -177,6 +180,10 @@ def _describe_outcome(service: ServiceImpact, impact: Impact, nodes: Sequence[st
             return "{} will keep running, but writes will wait until its synchronous standby returns or is dropped."
         case ServiceEffect.KEEPS_RUNNING:
             return "{} will stay available."
+
+
+def _returns(service: ServiceImpact) -> bool:
+    return service.interruption_count == 2 and service.nodes == service.sources
 
 
 def _describe_waiting(service: ServiceImpact, impact: Impact) -> str:

@@ -92,3 +92,8 @@ async def test_pacemaker_that_never_appears_is_not_awaited_until_the_timeout(mac
     with pytest.raises(service.PacemakerStartError):
         await service.start_pacemaker(START, machine)
     assert len((machine.root / "slept").read_text()) == 10
+
+
+async def test_rollback_of_a_new_node_does_not_report_a_start(machine: Machine) -> None:
+    result = await service.change_corosync(replace(RESTART, is_rollback=True), machine)
+    assert result == "restarted corosync with its previous configuration"
