@@ -53,7 +53,7 @@ def _has_preferences(config: Cib) -> bool:
 def _later_scores(simulations: Sequence[Simulation]) -> Iterator[NodeAttribute]:
     """Yield the scores of each resource with a standby that the change starts, or gives its primary back."""
     working = {service.name for service in simulations[0].before.services if service.is_working}
-    started = set()
+    started: set[tuple[str, str]] = set()
     for simulation in simulations:
         started.update((item.resource, item.node) for item in simulation.actions if item.kind is ActionKind.START)
     last = simulations[-1]
