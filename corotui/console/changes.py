@@ -316,9 +316,8 @@ async def fix(
         plan = await workflow.fixes.plan(chosen)
         remedies = [beside_plan(remedy) for finding in chosen for remedy in finding.chosen_remedies]
         titles = {remedy_title(remedy) for remedy in remedies}
-        lines = [finding.what for finding in chosen]
-        if len(titles) > 1:
-            lines += [f"{remedy_title(remedy)}." for remedy in remedies]
+        lines = [f"{remedy_title(remedy)}." for remedy in remedies] if len(titles) > 1 else []
+        lines += [f"Reason: {finding.what}" for finding in chosen]
         lines += [with_period(remedy.consequence) for remedy in remedies if remedy.consequence]
         for part in plan.parts:
             lines += part.summary
