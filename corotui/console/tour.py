@@ -134,7 +134,7 @@ class Instructions(NamedTuple):
 def instructions(tour: Tour, state: WorkflowState, scene: Scene = _STEP_PANE) -> Instructions:
     """Return the instructions for the current stage of the tour."""
     page = _page(tour, state, scene)
-    return page._replace(why=NO_TARGET.complete(page.why), shell=with_program(page.shell))
+    return replace(page, why=NO_TARGET.complete(page.why), shell=with_program(page.shell))
 
 
 def _page(tour: Tour, state: WorkflowState, scene: Scene) -> Instructions:
