@@ -137,9 +137,11 @@ def daemon_errors(lines: Sequence[str], unit: str) -> list[Quote]:
     quotes = []
     for number, line in enumerate(run):
         is_own = line.program.startswith(programs)
+        # The servers that agents start log as a part of pacemaker.service, but cannot end a daemon.
+        may_be_cause = number < position and is_stack_program(line.program)
         if _is_from_systemd(line):
             quotes += _unit_quotes([line])
-        elif (is_own or number < position) and _time(line) >= ended - _LEAD:
+        elif (is_own or may_be_cause) and _time(line) >= ended - _LEAD:
             quotes.append(_daemon_quote(line))
     quotes.sort(key=lambda quote: quote.line is not None and _is_from_systemd(quote.line))
     quotes += _kernel_quotes(line for line in kernel if ended - _LEAD <= _time(line) <= ended + 1)

@@ -104,6 +104,13 @@ def test_daemon_that_another_daemon_shuts_down_gets_that_error() -> None:
     ]
 
 
+@pytest.mark.parametrize("unit", ["corosync", "pacemaker"])
+def test_error_of_a_resource_does_not_explain_the_end_of_a_daemon(unit: str) -> None:
+    """A server that an agent has started logs as a part of pacemaker.service."""
+    lines = journal("01 postgres[9]: FATAL:  terminating walreceiver due to timeout")
+    assert daemon_errors(lines, unit) == []
+
+
 def test_daemon_that_was_stopped_on_request_has_no_last_error() -> None:
     lines = journal(
         "19 corosync[3]:   [KNET  ] something failed",
