@@ -14,6 +14,7 @@ from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.stability.diagnosed import DiagnosedSettings
 from corotui.monitor.stability.flapping import flapping_links
 from corotui.monitor.stability.model import Disturbance, DisturbanceKind
+from corotui.monitor.stability.text import describe_instability
 from tests.support.ring_logs import NOW, RING
 from tests.support.stability import failed_link, with_past
 
@@ -28,6 +29,12 @@ def with_link_down(*disturbances: Disturbance) -> Ring:
         ]
         views.append(replace(view, links=tuple(links)))
     return with_past(replace(RING, nodes=tuple(views)), NOW, *disturbances)
+
+
+@pytest.mark.parametrize(("link", "text"), [(0, "link 0 to node3 keeps"), (None, "all links to node3 keep")])
+def test_verb_agrees_with_the_number_of_links(link: int | None, text: str) -> None:
+    ring = with_past(RING, NOW, *(replace(failure, link=link) for failure in FLAPS))
+    assert describe_instability(ring.stability) == f"{text} failing"
 
 
 def test_lasting_failure_after_two_repaired_ones_is_no_flapping() -> None:

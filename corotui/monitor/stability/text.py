@@ -59,7 +59,8 @@ def describe_instability(stability: Stability) -> str:
         return f"{node} keeps leaving the cluster"
     for link in stability.flapping:
         if link.is_ongoing:  # it takes the place of "paths down"
-            return f"{describe_links(link)} keeps failing"
+            verb = "keep" if link.link is None else "keeps"
+            return f"{describe_links(link)} {verb} failing"
     if departure := describe_leading_departure(stability):
         return f"{departure}; {_describe_worst_sign(stability)}"
     return _describe_worst_sign(stability)
