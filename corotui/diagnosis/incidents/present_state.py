@@ -16,6 +16,7 @@ NO_FAILURE = "corotui finds no failure"
 _BETWEEN_ROUNDS = "not fully checked (a loop may continue)"
 _JOINING = 45.0  # seconds from the start of Pacemaker until its node is online, which can include an election
 _OF_RESOURCES = Failed.SERVICE | Failed.INSTANCE
+_OF_REPLICATION = (HealthKind.STANDBY_UNFIT, HealthKind.WRITES_BLOCKED)
 _URGENCY = {state: urgency for urgency, state in enumerate(reversed(HealthState))}
 
 
@@ -67,6 +68,10 @@ def _resources(problem: HealthProblem, ring: Ring) -> list[str]:
 
 
 def _damage(problem: HealthProblem, resources: Sequence[str], ring: Ring, now: float) -> Iterator[Damage]:
+    # These instances are running, and an incident only knows which were stopped. The logs may lack their next start.
+    # A standby that is still down is a problem of its own, which belongs to its incident.
+    if problem.kind in _OF_REPLICATION:
+        return
     failed = problem.kind.row.failed
     nodes = [problem.node] if problem.node else [view.name for view in ring.nodes]
     is_any = problem.kind is HealthKind.PACEMAKER_ERROR

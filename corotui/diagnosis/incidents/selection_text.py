@@ -98,6 +98,9 @@ def leading_link(selection: Selection) -> LinkFailures | None:
         return None
     if selection.unexplained is not None:
         return latest if selection.unexplained.is_link else None
+    present = selection.present
+    if present is not None and present.is_troubled and not any(problem.is_link for problem in present.problems):
+        return None  # directly below the present trouble, a repaired link would read as its cause
     if not any(severity_of(item).is_failure for item in selection.report.incidents):
         return latest
     return latest if selection.reason is SelectedBy.RECENCY and latest.last > incident.end else None

@@ -6,15 +6,17 @@ import pytest
 
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.listing import list_incidents
-from corotui.diagnosis.incidents.model import IncidentKind, IncidentReport, Loop
+from corotui.diagnosis.incidents.model import IncidentKind, IncidentReport, LinkFailures, Loop
 from corotui.diagnosis.incidents.present_state import NO_FAILURE, present_of
 from corotui.diagnosis.incidents.selection import Question, SelectedBy, Selection, ended_at, select
-from corotui.diagnosis.incidents.selection_text import console_lead_text, lead_paragraphs
+from corotui.diagnosis.incidents.selection_text import console_lead_text, lead_paragraphs, leading_link
 from corotui.monitor.expected import ExpectedRing
+from corotui.monitor.health import HealthKind, HealthProblem
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import LinkView, NodeView, Ring
 from corotui.monitor.services.check_result import CheckOutcome, ServiceCheckResult
 from corotui.monitor.services.checks import with_checks
+from corotui.monitor.verdict.decide import cluster_verdict
 from corotui.stack.logs.past_times import PastPeriod
 from tests.support import long_logs as logs
 from tests.support import overviews
@@ -115,6 +117,35 @@ def test_old_incident_is_set_apart_from_a_present_trouble() -> None:
     assert earlier.startswith("The logs do not link the present state to the incident below. This incident ended")
     assert console_lead_text(selection, NOW).startswith("The logs do not link")
     assert len(lead_paragraphs(answer(ring(), logs.fenced(0)))) == 1
+
+
+@pytest.mark.parametrize(
+    ("problem", "is_linked"),
+    [
+        (HealthProblem(HealthKind.STANDBY_UNFIT, "pgsql", "node2", "it does not replicate"), False),
+        (HealthProblem(HealthKind.WRITES_BLOCKED, "pgsql", text="writes hang"), False),
+        (HealthProblem(HealthKind.INSTANCE_MISSING, "pgsql", "node2", "it is not running"), True),
+    ],
+)
+def test_problem_of_replication_does_not_reopen_an_incident(
+    monkeypatch: pytest.MonkeyPatch, problem: HealthProblem, is_linked: bool
+) -> None:
+    """No line shows that the instance on node2 was started again."""
+    state = overviews.database().ring
+    verdict = replace(cluster_verdict(state), failures=(problem,))
+    monkeypatch.setattr("corotui.diagnosis.incidents.present_state.cluster_verdict", lambda _: verdict)
+    selection = answer(state, logs.failed(0, "pgsql", moves=True))
+    assert bool(selection.lasting) is is_linked
+
+
+def test_repaired_link_does_not_lead_below_another_present_trouble() -> None:
+    report = report_of(logs.fenced(0))
+    evidence = report.incidents[0].trigger.evidence
+    link = LinkFailures("node1", "node2", 1, 1, START + HOUR, START + HOUR, 65.0, evidence=evidence)
+    report = replace(report, link_failures=(link,))
+    assert leading_link(select(report, present=present_of(in_standby(), NOW))) is None
+    for state in (ring(), ring(is_link_down=True)):
+        assert leading_link(select(report, present=present_of(state, NOW))) is link
 
 
 def test_member_without_ssh_is_no_failure() -> None:
