@@ -13,18 +13,18 @@ from corotui.changes.actions.requests import (
 from corotui.console.changes import plan_action
 from corotui.console.constraints import constraint_key
 from corotui.console.dialogs.base import Sheet
-from corotui.console.dialogs.palette import PaletteDialog
 from corotui.console.gate import plan_and_confirm
 from corotui.console.keys import KeyBinding, KeyScope, selection_scope
-from corotui.console.render.grid import GridItem, render_cell
 from corotui.console.search import Entry
 from corotui.console.session import Session
 from corotui.errors import UsageError
 from corotui.monitor.overview.grid import GridRow, InstanceState, RowKind
-from corotui.monitor.overview.model import EMPTY_OVERVIEW, Overview
 from corotui.monitor.overview.nodes import NodeCondition, OverviewNode
 from corotui.stack.pacemaker.status import PacemakerStatus
 lazy from corotui.console.dialogs.move_form import MoveForm
+lazy from corotui.console.dialogs.palette import PaletteDialog
+lazy from corotui.console.render.grid import GridItem, render_cell
+lazy from corotui.monitor.overview.model import EMPTY_OVERVIEW, Overview
 
 USAGES = {
     "standby": ":standby NODE",

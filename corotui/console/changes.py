@@ -13,8 +13,6 @@ from corotui.cluster.text import lines_of
 from corotui.console.gate import PlanDialog, plan_and_confirm
 from corotui.console.render.findings import remedy_title
 from corotui.console.session import Session
-from corotui.engine.approve.approval import Approved
-from corotui.engine.approve.plan_text import command_lines, describe_plan
 from corotui.engine.requests import Request, ServiceRequest
 from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError, UsageError
@@ -28,6 +26,8 @@ lazy from corotui.changes.config.plan.report import diffs_by_content
 lazy from corotui.changes.quorum_device.plan import QdevicePlan
 lazy from corotui.changes.quorum_device.request import DeviceRequest
 lazy from corotui.changes.reboot.model import RebootPlan, RebootRequest
+lazy from corotui.engine.approve.approval import Approved
+lazy from corotui.engine.approve.plan_text import command_lines, describe_plan
 lazy from corotui.engine.approve.recovery_plan import RecoveryPlan
 lazy from corotui.engine.outcome import Outcome
 lazy from corotui.workflow.fix_plan import FixPlan, beside_plan

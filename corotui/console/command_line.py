@@ -13,12 +13,10 @@ from corotui.console.gate import plan_and_confirm
 from corotui.console.navigation import OVERVIEW
 from corotui.console.panes.base import StepPane, why_not_interrupted
 from corotui.console.reboot import open_reboot
-from corotui.console.render.grid import GridItem
 from corotui.console.search import Entry, search
 from corotui.console.session import Session
 from corotui.console.themes import THEME_NAMES
 from corotui.engine.requests import ServiceRequest
-from corotui.stack.logs.past_times import parse_past
 from corotui.workflow.state import Step
 lazy from corotui.conf import options
 lazy from corotui.conf.options import Option
@@ -26,6 +24,8 @@ lazy from corotui.console import actions
 lazy from corotui.console.actions import action_entries
 lazy from corotui.console.dialogs.manual import manual_dialog
 lazy from corotui.console.panes.ring import RingPane
+lazy from corotui.console.render.grid import GridItem
+lazy from corotui.stack.logs.past_times import parse_past
 lazy from corotui.stack.messages.glossary import load_glossary
 
 

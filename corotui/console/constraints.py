@@ -7,8 +7,8 @@ from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, PacemakerChange, Severity
 from corotui.console import changes
 from corotui.console.keys import KeyBinding, selection_scope
-from corotui.console.render.grid import GridItem, describe_leftovers
 from corotui.console.session import Session
+lazy from corotui.console.render.grid import GridItem, describe_leftovers
 lazy from corotui.stack.pacemaker.commands import command_remedy
 
 

@@ -4,13 +4,13 @@ from functools import partial
 
 from corotui.console.gate import PlanDialog, plan_and_confirm
 from corotui.console.keys import KeyBinding
-from corotui.console.recovery import choose_recovery
 from corotui.console.session import Session
-from corotui.engine.approve.approval import Approved
 from corotui.workflow.state import FAILOVER_VIEW
 lazy from corotui.changes.failover_test.model import FailoverPlan, FailoverRequest
 lazy from corotui.changes.failover_test.text import describe_test
 lazy from corotui.console.dialogs.failover_form import FailoverForm
+lazy from corotui.console.recovery import choose_recovery
+lazy from corotui.engine.approve.approval import Approved
 
 
 def failover_key(console: Session, proposal: FailoverRequest | None = None) -> KeyBinding:

@@ -6,14 +6,14 @@ from functools import partial
 from corotui.changes.actions.requests import AddressRequest, MoveRequest, TrialRequest
 from corotui.console.actions import start_action
 from corotui.console.changes import plan_action
-from corotui.console.dialogs.fields import FormFields
-from corotui.console.dialogs.forms import Form
 from corotui.console.gate import plan_and_confirm
 from corotui.console.keys import KeyBinding
 from corotui.console.session import Session
 from corotui.errors import RefusedError
 from corotui.workflow.first_service import ServiceStage, example_address, first_address, last_move, service_stage
 from corotui.workflow.state import Step
+lazy from corotui.console.dialogs.fields import FormFields
+lazy from corotui.console.dialogs.forms import Form
 
 _FIELD = "address"
 _TEXT = "Clients will use this address, and it moves between the nodes. corotui first tests that no machine has it."

@@ -12,11 +12,18 @@ from corotui.classes import dataclass
 from corotui.cluster.gap_log import GapLog, noting_gaps
 from corotui.cluster.gaps import QueryGap, describe_gaps
 from corotui.cluster.operator_commands import OperatorCommand
-from corotui.console.dialogs.approval import ApprovalDialog
 from corotui.console.session import Session
-from corotui.engine.approve.approval import Approved, ChangePlan, all_overrides, approve, is_dangerous, raise_refusals
-from corotui.engine.approve.plan_text import PlanText, command_lines, describe_plan
 from corotui.errors import PlanChangedError
+lazy from corotui.console.dialogs.approval import ApprovalDialog
+lazy from corotui.engine.approve.approval import (
+    Approved,
+    ChangePlan,
+    all_overrides,
+    approve,
+    is_dangerous,
+    raise_refusals,
+)
+lazy from corotui.engine.approve.plan_text import PlanText, command_lines, describe_plan
 lazy from corotui.workflow.command_approvals import require_shown_whole
 
 _NOTHING_TO_DO = "There is nothing to do."
@@ -28,12 +35,12 @@ class PlanDialog[P: ChangePlan]:
 
     title: str
     plan: P
-    execute: Callable[[Approved[P]], Awaitable[object]]
+    execute: "Callable[[Approved[P]], Awaitable[object]]"
     lines: Sequence[str] = ()
     """The description of the plan. `confirm_plan` adds the overridden safety checks and the impact."""
     warnings: Sequence[str] = ()
     commands: Sequence[tuple[str, str]] = ()
-    text: PlanText | None = None
+    text: "PlanText | None" = None
     """Replaces the three fields above."""
     on_move: Callable[[], object] | None = None
     """Called if the operator chooses to move Pacemaker resources first. None if the resources cannot be moved."""

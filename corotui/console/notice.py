@@ -3,7 +3,7 @@
 from corotui.cluster.phrasing import format_clock
 from corotui.monitor.health import HealthProblem
 from corotui.monitor.model import Ring
-from corotui.monitor.verdict.decide import cluster_verdict
+lazy from corotui.monitor.verdict.decide import cluster_verdict
 
 READING_TIME = 10.0
 """Seconds for which a message stays in any case. The monitor may still be reporting the action that it is about."""

@@ -6,10 +6,10 @@ from functools import partial
 from corotui.console import changes
 from corotui.console.gate import plan_and_confirm
 from corotui.console.keys import KeyBinding, KeyScope
-from corotui.console.recovery import choose_recovery, stop_gradually
 from corotui.console.session import Session
 lazy from corotui.changes.reboot.model import RebootRequest
 lazy from corotui.console.dialogs.reboot_form import RebootForm
+lazy from corotui.console.recovery import choose_recovery, stop_gradually
 
 
 def reboot_key(console: Session, selected: str) -> KeyBinding:

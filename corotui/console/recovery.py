@@ -6,9 +6,9 @@ from corotui.console import changes
 from corotui.console.dialogs.base import Sheet
 from corotui.console.gate import plan_and_confirm
 from corotui.console.render.layout import RenderContext, Row, sections
-from corotui.console.render.reboot import render_interruption
 from corotui.console.session import Session
 from corotui.workflow.state import WorkflowState
+lazy from corotui.console.render.reboot import render_interruption
 
 _OUTPUT_LINES = 8
 _KEYS = {"c": "continue", "x": "undo", "F": "forget"}

@@ -13,14 +13,20 @@ from textual.widget import Widget
 from corotui.console.controls import BORDERS, Panel
 from corotui.console.render.layout import BLANK, EMPTY_LINE, StyledLine, StyleName
 from corotui.console.render.picture.parts import NO_OVERLAY, Overlay, Picture
-from corotui.console.render.ring import LinkItem
 from corotui.console.terminal.app import ConsolePart
-from corotui.monitor.ring_shape import RingShape
 lazy from corotui.console.render.picture.draw import draw_ring
+lazy from corotui.console.render.ring import LinkItem
+lazy from corotui.monitor.ring_shape import RingShape
 
 MARGINS = 2
 """The cells that the widget leaves free, one on each side."""
 Restyle = Callable[[StyledLine], StyledLine]
+
+
+def _stops_of(shape: RingShape) -> list[object]:
+    """Return what the keys visit. A link without trouble is left out, because it has no action of its own."""
+    names = [node.name for node in (*shape.nodes, *shape.remote_nodes)]
+    return [*names, *(LinkItem(link.number) for link in shape.links if not link.is_whole)]
 
 
 class RingPicture(ConsolePart, Widget, can_focus=True):
@@ -44,20 +50,19 @@ class RingPicture(ConsolePart, Widget, can_focus=True):
         self.can_focus = focusable
         self.picture = Picture()
         """What is drawn."""
-        self._shape = RingShape((), ())
+        self._shape: RingShape | None = None
         self._overlay = NO_OVERLAY
         self._restyle: Restyle | None = None
         self._room = (0, 0)
         self._chosen: object = None
         self._stops: Sequence[object] = ()
-        """What the keys visit. A link without trouble is left out, because it has no action of its own."""
         self._troubled: Sequence[str] = ()
         self._drawn: dict[tuple[int, int], Picture] = {}
 
     @property
     def selected(self) -> object:
         """A node name or a `LinkItem`. None while there is no picture."""
-        if isinstance(self._chosen, LinkItem) or self._chosen in self._stops:
+        if self.is_chosen and (isinstance(self._chosen, LinkItem) or self._chosen in self._stops):
             return self._chosen
         return next(iter(self._troubled or self._stops), None)
 
@@ -74,14 +79,13 @@ class RingPicture(ConsolePart, Widget, can_focus=True):
         self._redraw()
         self.post_message(self.Moved())
 
-    def set_shape(self, shape: RingShape, overlay: Overlay = NO_OVERLAY, restyle: Restyle | None = None) -> None:
+    def set_shape(self, shape: RingShape | None, overlay: Overlay = NO_OVERLAY, restyle: Restyle | None = None) -> None:
         """Set what to draw. `restyle` is applied to each line. Call `fit` afterwards."""
         if (shape, overlay) != (self._shape, replace(self._overlay, selected=None)):
             self._shape = shape
             self._overlay = overlay
-            names = [node.name for node in (*shape.nodes, *shape.remote_nodes)]
-            self._stops = [*names, *(LinkItem(link.number) for link in shape.links if not link.is_whole)]
-            self._troubled = shape.troubled_nodes
+            self._stops = () if shape is None else _stops_of(shape)
+            self._troubled = () if shape is None else shape.troubled_nodes
             self._drawn.clear()
         if restyle is not self._restyle:
             self._restyle = restyle
@@ -89,6 +93,8 @@ class RingPicture(ConsolePart, Widget, can_focus=True):
 
     def measure(self, width: int, height: int) -> Picture:
         """Return the picture that `fit` would show. See `draw_ring` for the limits."""
+        if self._shape is None:
+            return Picture()
         selected = self.selected if self.has_focus else None
         if selected != self._overlay.selected:
             self._overlay = replace(self._overlay, selected=selected)

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Sequence
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -12,24 +12,24 @@ from corotui.cluster.events import Event
 from corotui.cluster.suggestions import NO_TARGET, Target
 from corotui.console.activity_log import ActivityLog, EntryKind, LogEntry
 from corotui.console.background import BackgroundTasks
-from corotui.console.dialogs.confirm import ConfirmDialog, DangerDialog, quit_dialog
-from corotui.console.dialogs.forms import save_form
 from corotui.console.dialogs.prompter import ConsolePrompter
 from corotui.console.keys import do_nothing
 from corotui.console.navigation import ExtraPane
 from corotui.console.terminal.app import ConsoleApp
 from corotui.console.terminal.clipboard import Clipboard
 from corotui.directory.known_clusters import user_state_folder
-from corotui.engine.approve.plan_text import PlanText
 from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError
 from corotui.monitor.model import LoggedLine, Ring
-from corotui.monitor.overview.model import Overview, OverviewBuilder, are_services_unread
 from corotui.ssh.fanout import wait_for_event
 from corotui.stack.pacemaker.replica import ReplicaSource
 from corotui.workflow.state import ProgressKind, Step, WorkflowState
 from corotui.workflow.workflow import Workflow
+lazy from corotui.console.dialogs.confirm import ConfirmDialog, DangerDialog, quit_dialog
+lazy from corotui.console.dialogs.forms import save_form
 lazy from corotui.diagnosis.log_context.focus import LogFocus
+lazy from corotui.engine.approve.plan_text import PlanText
+lazy from corotui.monitor.overview.model import Overview, OverviewBuilder, are_services_unread
 
 READONLY_REASON = "This console is read-only. Use :allow changes to enable changes."
 UNSAVED_REASON = "A change needs a cluster directory. corotui will offer to save the cluster."
@@ -103,7 +103,6 @@ class Session:
         """
         self._diagnoses = diagnoses
         self._save = save
-        self._overviews = OverviewBuilder()
         self.subject: object = None
         """The node name or `GridItem` whose details were opened last."""
         self.reboot_draft: dict[str, str] = {}
@@ -165,6 +164,10 @@ class Session:
     def state(self) -> WorkflowState:
         """The current state of the workflow."""
         return self.workflow.state
+
+    @cached_property
+    def _overviews(self) -> OverviewBuilder:
+        return OverviewBuilder()  # its code would delay the first frame
 
     @property
     def overview(self) -> Overview | None:

@@ -26,7 +26,7 @@ from corotui.directory.files import (
     write_atomic,
     write_error,
 )
-from corotui.directory.read_only import copy_into, is_writable
+from corotui.directory.read_only import copy_into, database_uri, is_writable
 from corotui.errors import FileError
 
 SCHEMA = 1
@@ -279,7 +279,7 @@ def _open_writable(path: Path, tables: Tables, *, durable: bool) -> StateDatabas
 
 def _open_reader(path: Path) -> sqlite3.Connection:
     """Open a read-only connection. Unlike a writable connection, it never checkpoints the log when it is closed."""
-    uri = f"{path.absolute().as_uri()}?mode=ro"
+    uri = database_uri(path, "mode=ro")
     return sqlite3.connect(uri, uri=True, timeout=BUSY_SECONDS, check_same_thread=False)
 
 

@@ -12,6 +12,12 @@ import subprocess
 from contextlib import closing
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from urllib.parse import quote
+
+
+def database_uri(path: Path, parameter: str) -> str:
+    """Return SQLite's URI for a file. `Path.as_uri` imports an HTTP client, which takes 10 ms."""
+    return f"file://{quote(os.fsencode(path.absolute()))}?{parameter}"
 
 
 def is_writable(path: Path) -> bool:
@@ -27,7 +33,7 @@ def copy_into(memory: sqlite3.Connection, path: Path) -> None:
     """
     log = Path(f"{path}-wal")
     if not log.exists() or log.stat().st_size == 0:
-        with closing(sqlite3.connect(f"{path.absolute().as_uri()}?immutable=1", uri=True)) as source:
+        with closing(sqlite3.connect(database_uri(path, "immutable=1"), uri=True)) as source:
             source.backup(memory)
         return
     # An immutable connection ignores the log, so SQLite has to replay it in a private copy.

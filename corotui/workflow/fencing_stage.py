@@ -2,12 +2,12 @@
 
 from enum import Enum, auto
 
-from corotui.monitor.overview.model import unfenceable_nodes
-from corotui.stack.pacemaker.fencing import fenceable_newcomers
 from corotui.stack.power.matrix import PowerReason
 from corotui.workflow.state import WorkflowState
 lazy from corotui.diagnosis.review.model import Component, LastTest
+lazy from corotui.monitor.overview.model import unfenceable_nodes
 lazy from corotui.stack.pacemaker.cib import Cib, FenceDevice
+lazy from corotui.stack.pacemaker.fencing import fenceable_newcomers
 
 
 class FencingStage(Enum):

@@ -9,11 +9,11 @@ from typing import Unpack
 from corotui.cluster.cluster_toml import parse_cluster
 from corotui.cluster.model import Node
 from corotui.directory.directory import Directory
-from corotui.directory.unsaved import UnsavedDirectory
 from corotui.errors import CorotuiError, UsageError
 from corotui.workflow.state import JournalStatus, NodeStatus, StateChanges, WorkflowState
 from corotui.workflow.state_store import StateStore
 lazy from corotui.changes.failover_test.record import has_unfinished_test
+lazy from corotui.directory.unsaved import UnsavedDirectory
 lazy from corotui.engine.record.generations import GenerationStore, describe_no_earlier_conf
 lazy from corotui.engine.record.journal import Journal, describe_lost_journal, interrupted_rollout
 lazy from corotui.workflow.findings import evaluate_state

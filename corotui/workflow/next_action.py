@@ -10,9 +10,9 @@ from corotui.cluster.finding import NOT_ROOT, SETUP_OBSTACLES, Finding
 from corotui.cluster.model import InstallMethod
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.workflow.fencing_stage import FencingStage, fence_devices, fencing_stage, lacks_a_device, nodes_to_admit
-from corotui.workflow.setup_errors import remedy_commands
 from corotui.workflow.state import Step, WorkflowState
 from corotui.workflow.step_status import PREPARATION_STEPS, link_warnings, open_step_before, step_status
+lazy from corotui.workflow.setup_errors import remedy_commands
 lazy from corotui.workflow.workflow import Workflow
 
 

@@ -9,13 +9,10 @@ from corotui.console.controls import BORDERS, KeyButtons, Panel
 from corotui.console.keys import KeyBinding
 from corotui.console.new_line_watch import NewLineWatch
 from corotui.console.render.layout import RenderContext, Row, StyleName, mark
-from corotui.console.render.reboot import finished_share, is_explained, render_interruption, render_reboot
-from corotui.console.render.ring import as_planned, render_operation_note
 from corotui.console.session import Session
 from corotui.console.widgets import RowList
 from corotui.monitor.links import is_losing_a_member
 from corotui.monitor.model import Ring
-from corotui.monitor.overview.model import Overview
 from corotui.workflow.first_service import ServiceStage, service_stage
 from corotui.workflow.state import RebootStatus, WorkflowState
 lazy from corotui.console.render.first_service import render_first_service
@@ -27,6 +24,9 @@ lazy from corotui.console.render.problem import (
     past_entries,
     present_entries,
 )
+lazy from corotui.console.render.reboot import finished_share, is_explained, render_interruption, render_reboot
+lazy from corotui.console.render.ring import as_planned, render_operation_note
+lazy from corotui.monitor.overview.model import Overview
 
 _OUTPUT_LINES = 5  # of a reboot's failed command
 _TALL = 16  # lines of room from which those are shown

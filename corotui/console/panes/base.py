@@ -23,12 +23,12 @@ from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, 
 from corotui.console.session import UNSAVED_REASON, Session
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import RowList, StatusLine
-from corotui.engine.approve.approval import ChangePlan
-from corotui.engine.approve.plan_text import PlanText
 from corotui.errors import UsageError
 from corotui.workflow.next_action import NextAction, NextActionKind, main_action, run_action
 from corotui.workflow.state import Step, WorkflowState
 from corotui.workflow.step_status import link_warnings, open_step_before, step_status
+lazy from corotui.engine.approve.approval import ChangePlan
+lazy from corotui.engine.approve.plan_text import PlanText
 
 _NARROW_WIDTH = 70  # cells of the screen below which the title shows the number of the step
 _ROOMY = 26  # lines of the pane from which an empty line follows the buttons

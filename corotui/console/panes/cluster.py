@@ -8,13 +8,13 @@ from corotui.changes.quorum_device.request import AlgorithmNeededError, DeviceRe
 from corotui.cluster.model import Node
 from corotui.console.changes import plan_device, plan_request, plan_start
 from corotui.console.dialogs.base import Sheet
-from corotui.console.dialogs.node_form import NodeForm
 from corotui.console.gate import plan_and_confirm
 from corotui.console.keys import KeyBinding, KeyScope, selection_scope
 from corotui.console.panes.base import StepPane
 from corotui.console.render.layout import mark
 from corotui.engine.requests import KeyRotationRequest, Request, ServiceRequest, UpgradeRequest
 from corotui.workflow.state import Step, WorkflowState
+lazy from corotui.console.dialogs.node_form import NodeForm
 
 
 class ClusterPane(StepPane):

@@ -24,10 +24,8 @@ from corotui.console.overview.ring import RingPanel
 from corotui.console.overview.services import ServicesPanel
 from corotui.console.panes.cluster import ClusterPane
 from corotui.console.reboot import reboot_key
-from corotui.console.render.grid import FENCE_DEVICES, GridItem
 from corotui.console.render.header import is_planned_work
 from corotui.console.render.layout import WIDE, Row, StyledLine
-from corotui.console.render.ring import LinkItem, render_events
 from corotui.console.service_check import check_key
 from corotui.console.session import UNSAVED_REASON, Session
 from corotui.console.timeline_panel import TimelinePanel
@@ -35,13 +33,15 @@ from corotui.console.widgets import RowList
 from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.health import HealthState
 from corotui.monitor.model import Ring, RingEvent
-from corotui.monitor.overview.model import Overview
 from corotui.monitor.stability.text import recent_events
 from corotui.workflow.state import WorkflowState
 lazy from corotui.console.panes.details import render_subject
 lazy from corotui.console.render.dashboard import Shares, Wishes, card_room, share_lines
+lazy from corotui.console.render.grid import FENCE_DEVICES, GridItem
+lazy from corotui.console.render.ring import LinkItem, render_events
 lazy from corotui.diagnosis.doctor.log_focus import FocusFinder
 lazy from corotui.diagnosis.log_context.focus import LogFocus
+lazy from corotui.monitor.overview.model import Overview
 
 _MIN_BESIDE = 52  # cells that a wide screen keeps for the panel beside the ring
 _MIN_DETAILS = 8  # lines from which the details are shown beside the events
@@ -62,12 +62,13 @@ class OverviewPane(ClusterPane):
         self._events_panel = Panel(self.events)
         self._beside_ring = DetailsPanel()
         self._beside_events = DetailsPanel()
-        self._middle = Horizontal(self.ring, self._services, self._beside_ring)
+        self._middle = Horizontal(self.ring)
         self._bottom = Horizontal(self._events_panel, self._beside_events)
         self._active: Widget = self.ring.picture
         """The widget that has the cursor, also while the log or a dialog has the focus."""
         self._event_inputs: object = None
         self._ring_width = 0
+        self._has_panels = False
         self._problem: LogFocus | None = None
         """The logs and the node of the card's problem."""
         for widget in (self._services, self._bottom):
@@ -77,7 +78,18 @@ class OverviewPane(ClusterPane):
         self.events.is_ranked = True
 
     def compose(self) -> ComposeResult:
-        yield from (self.card, self._middle, self._timeline, self._bottom)
+        yield self._middle
+
+    def on_mount(self) -> None:
+        self.call_after_refresh(self._mount_panels)
+
+    async def _mount_panels(self) -> None:
+        """The first frame has only the empty ring, and would wait for the widgets of the other panels."""
+        await self._middle.mount(self._services, self._beside_ring)
+        await self.mount(self.card, before=self._middle)
+        await self.mount(self._timeline, self._bottom)
+        self._has_panels = True
+        self.console.render_now()
 
     # The cursor
 
@@ -164,7 +176,7 @@ class OverviewPane(ClusterPane):
         state = self.state
         ring = state.ring
         overview = self.console.overview
-        if ring is None or overview is None:
+        if ring is None or overview is None or not self._has_panels:
             self._show_waiting("Querying the nodes." if state.nodes else "Press 6 to add nodes.")
             return
         start_due_check(self.console, self.style_context.now())

@@ -23,11 +23,11 @@ from corotui.console.render.layout import (
     mark,
 )
 from corotui.monitor.overview.grid import GridCell, GridRow, InstanceState, RowKind
-from corotui.monitor.overview.model import Overview
 from corotui.monitor.services.check_result import CheckOutcome
 from corotui.stack.pacemaker.replica import Replica, ReplicaState
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.values import INFINITY, format_score
+lazy from corotui.monitor.overview.model import Overview
 
 FENCE_DEVICES: Final = object()
 """The subject of the row that stands for the fence devices that are started and have not failed."""

@@ -14,17 +14,17 @@ from corotui.console.render.layout import (
     mark,
     spread,
 )
-from corotui.console.render.reboot import describe_reboot, is_planned_outage, without_planned
 from corotui.monitor.health import HealthKind
 from corotui.monitor.model import Ring, runs_only_default_conf
 from corotui.monitor.overview.grid import RowKind
-from corotui.monitor.overview.model import Overview, are_services_unread, make_overview
 from corotui.monitor.services.age import stale_services_time
 from corotui.monitor.stability.model import DisturbanceKind
 from corotui.monitor.verdict.model import MAX_TROUBLES, Trouble
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.workflow.fencing_stage import FencingStage, fencing_stage
 from corotui.workflow.state import Step, WorkflowState
+lazy from corotui.console.render.reboot import describe_reboot, is_planned_outage, without_planned
+lazy from corotui.monitor.overview.model import Overview, are_services_unread, make_overview
 
 _SEPARATOR = " · "
 _FENCING: dict[FencingStage, tuple[str, StyleName]] = {
