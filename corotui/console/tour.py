@@ -133,8 +133,8 @@ class Instructions(NamedTuple):
 
 def instructions(tour: Tour, state: WorkflowState, scene: Scene = _STEP_PANE) -> Instructions:
     """Return the instructions for the current stage of the tour."""
-    page = _page(tour, state, scene)
-    return replace(page, why=NO_TARGET.complete(page.why), shell=with_program(page.shell))
+    title, action, why, shell = _page(tour, state, scene)
+    return Instructions(title, action, NO_TARGET.complete(why), with_program(shell))
 
 
 def _page(tour: Tour, state: WorkflowState, scene: Scene) -> Instructions:
