@@ -17,6 +17,7 @@ from dataclasses import replace
 from pathlib import Path
 from statistics import median
 
+from corotui.__main__ import main as corotui_main
 from corotui.console import app
 from corotui.directory.directory import Directory
 from corotui.workflow.state import WorkflowState
@@ -49,7 +50,8 @@ def run_console(directory: str, name: str) -> int:
     terminal_style = app.terminal_style
     app.terminal_style = lambda **options: replace(terminal_style(**options), now=lambda: NOW)
     app.Workflow = lambda *_, **__: FakeWorkflow(large_state(directory, name))
-    return app.run(directory)
+    sys.argv[1:] = [directory]
+    return corotui_main()
 
 
 def answer_time(ui: Terminal, key: str) -> tuple[float, float]:
