@@ -24,7 +24,9 @@ def faults_of(state, name: str, parts: list[str]) -> list[str]:
     if problems and name != "ring":
         shown = " ".join(map(words_of, parts))
         wanted = [problems[0].what, guidance.title]
-        if (name, guidance.impact) != ("overview", "No services are configured."):  # the card then has no "Clients"
+        if guidance.impact == "No services are configured.":  # it would be the only bold sentence of an outage
+            faults += [f"in view: {guidance.impact}"] if words_of(guidance.impact) in shown else []
+        else:
             wanted.append(guidance.impact)
         faults += [f"not in view: {text}" for text in wanted if words_of(text) not in shown]
     return faults

@@ -33,6 +33,7 @@ from corotui.console.render.findings import (
     summarize_findings,
 )
 from corotui.console.render.layout import RenderContext, Row, StyledLine, cut_rows, mark, sections
+from corotui.console.render.problem import has_clients
 from corotui.console.ring_picture import ShapePanel
 from corotui.console.session import Session
 from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Diagnosis, Guidance
@@ -69,7 +70,8 @@ def render_doctor(
     has_problem = any(finding.code != PEERS_NOT_CHECKED for finding in causes)
     step = _render_step(guidance, context, can_recover=bool(state.recoverable))
     gaps = state.diagnosis.gaps if state.diagnosis else ()
-    head = context.text(guidance.impact, style="strong") if guidance.impact else []
+    has_impact = guidance.impact and (guidance.outage or state.ring is None or has_clients(state.ring))
+    head = context.text(guidance.impact, style="strong") if has_impact else []
     items = []
     for finding in causes:
         shown = finding if has_evidence else replace(finding, evidence=(), ruled_out=())

@@ -47,7 +47,7 @@ def present_entries(
     findings = _finding_entries(ring, context.now)
     has_trouble = bool(findings) or any(trouble.kind is not HealthKind.UNSTABLE for trouble in overview.troubles)
     effect = overview.verdict.effect
-    if is_settled and has_trouble and effect and _has_clients(ring) and (is_preliminary or not causes):
+    if is_settled and has_trouble and effect and has_clients(ring) and (is_preliminary or not causes):
         entries.insert(0, LabelledText("Clients", effect, "broken" if overview.verdict.has_outage else ""))
     entries += causes or findings
     is_explained = any(finding.code == PACEMAKER_UNKNOWN and finding.severity in _STYLES for finding in ring.findings)
@@ -82,7 +82,7 @@ def _age_entries(ring: Ring, now: float) -> Iterator[LabelledText]:
         yield LabelledText("Old data", f"The services are shown as they were at {format_clock(taken_at)}.", "needs")
 
 
-def _has_clients(ring: Ring) -> bool:
+def has_clients(ring: Ring) -> bool:
     """False for corosync alone while it has quorum. The effect on clients is then no more than that there are none."""
     has_pacemaker = any(view.has_pacemaker for view in ring.nodes) or ring.pacemaker is not None
     return has_pacemaker or ring.is_proxmox or not ring.quorate
@@ -156,7 +156,7 @@ def diagnosis_entries(diagnosis: Diagnosis, *, is_busy: bool, new_line: LoggedLi
     entries = []
     impact = "" if diagnosis.has_loop else guidance.impact  # it changes with each attempt
     is_repeated = first.what.startswith(impact.removesuffix("."))
-    if not is_repeated and (diagnosis.ring is None or _has_clients(diagnosis.ring)):
+    if not is_repeated and (diagnosis.ring is None or has_clients(diagnosis.ring)):
         entries.append(LabelledText("Clients", impact))
     entries.append(LabelledText("Cause", first.headline, "strong", _CAUSE_ROWS))
     effect = guidance.finding
