@@ -90,6 +90,35 @@ async def test_prediction_during_a_fencing_stays_until_that_for_the_changed_cib_
         await until(lambda: watch.added_to(RING).scheduler is second)
 
 
+@pytest.mark.parametrize("has_ended", [False, True])
+async def test_slow_prediction_outlasts_the_signals_of_its_fencing_but_not_its_end(monkeypatch, has_ended) -> None:
+    states = [overviews.fencing().ring.pacemaker]
+    searches: list[asyncio.Future[SchedulerOutput]] = []
+
+    async def query(*_, started):
+        text = f'<cib admin_epoch="0" epoch="1" num_updates="{len(states)}"><configuration/><status/></cib>'
+        return states[-1], CibCopy(text.encode())
+
+    def search(*_):
+        searches.append(asyncio.Future())
+        return searches[-1]
+
+    async with watching(monkeypatch, set()) as (watch, _):
+        monkeypatch.setattr(service_watch, "query_pacemaker_and_cib", query)
+        monkeypatch.setattr(service_watch, "query_blocked", search)
+        watch.signal("node1")
+        await until(lambda: searches)
+        states.append(Pacemaker(PacemakerStatus.KNOWN, "node1") if has_ended else overviews.fencing().ring.pacemaker)
+        watch.signal("node1")
+        await until(lambda: watch.added_to(RING).cib.version == (0, 1, 2))
+        assert searches[0].cancelled() == has_ended
+        if not has_ended:
+            searches[0].set_result(SchedulerOutput(errors=("slow",)))
+            await until(lambda: watch.added_to(RING).scheduler is searches[0].result())
+            watch.signal("node1")
+            await until(lambda: searches[1:])
+
+
 @pytest.mark.parametrize("busy", [("node2", "node3"), ("node3",)])
 async def test_slow_query_is_not_given_up_in_a_storm(monkeypatch, busy) -> None:
     queried = []

@@ -47,6 +47,7 @@ class ServiceWatch:
         self._checks: PacemakerChecks | None = None
         self._scheduler: SchedulerOutput | None = None
         self._is_scheduler_outdated = False
+        self._search: asyncio.Task[None] | None = None  # the query of the scheduler
         self._ha: HaStatus | None = None
         self._answers: Answers = {}
         self._operations: dict[RunningOperation, float | None] = {}  # with the time at which each began
@@ -80,6 +81,13 @@ class ServiceWatch:
         async with early_pacemaker_query(Shells({first_node: shell}), Purpose.POLL) as started:
             await self._signaled.wait()
             await self._refresh(None if self._witness else started)
+        try:
+            await self._follow()
+        finally:
+            if self._search is not None:
+                await _end(self._search)
+
+    async def _follow(self) -> None:
         settled_at = time.monotonic()
         is_quiet = True
         while True:
@@ -118,23 +126,23 @@ class ServiceWatch:
     async def _rest(self, *, is_quiet: bool) -> bool:
         """Wait for the next query. Return True on a signal.
 
-        The scheduler is queried meanwhile if the cluster is quiet, or if it waits for a fencing.
+        The scheduler is queried meanwhile if the cluster is quiet, or if it waits for a fencing. A signal does not end
+        that query, because busy nodes signal more often than they answer.
         """
-        if not is_quiet and not _is_fencing(self._pacemaker):
-            return await wait_for_event(self._signaled, SETTLED)
-        search = asyncio.create_task(self._find_blocked())
-        try:
-            return await wait_for_event(self._signaled, INTERVAL if is_quiet else SETTLED)
-        finally:
-            await _end(search)
+        if self._search is not None and (self._search.done() or self._search.cancelling()):
+            await _end(self._search)
+            self._search = None
+        if self._search is None and (is_quiet or _is_fencing(self._pacemaker)):
+            self._search = asyncio.create_task(self._find_blocked())
+        return await wait_for_event(self._signaled, INTERVAL if is_quiet else SETTLED)
 
     async def _find_blocked(self) -> None:
         if self._scheduler is None or self._is_scheduler_outdated:
+            self._is_scheduler_outdated = False
             scheduler = None
             with self._bugs.contained("the query of the scheduler"):
                 scheduler = await query_blocked(self._pacemaker, self._cib, self._shell)
             self._scheduler = scheduler
-            self._is_scheduler_outdated = False
             self._on_update()
 
     async def _refresh(self, started: PacemakerQueries | None = None) -> None:
@@ -186,6 +194,8 @@ class ServiceWatch:
             # During a fencing, the agents keep updating attributes, and the prediction would keep disappearing.
             if not (_is_fencing(self._pacemaker) and _is_fencing(pacemaker)):
                 self._scheduler = None
+                if self._search is not None:
+                    self._search.cancel()
         self._time_operations(pacemaker, cib)
         self._pacemaker = pacemaker
         self._cib = cib
