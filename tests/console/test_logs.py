@@ -52,6 +52,7 @@ async def test_logs_of_a_failed_service_open_on_its_new_lines_and_enter_shows_th
         await ui.press("o")
         await ui.until(lambda: "58×" in ui.words)
         assert "request" not in ui.words
+        assert "─…" not in ui.words  # the rule of the failure fits
         await ui.press("enter")
         await ui.until(lambda: "request -2" in ui.words and "request 2" in ui.words)
         assert ui.pane.selected == WAITING

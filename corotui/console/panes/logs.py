@@ -94,7 +94,7 @@ class LogsPane(ClusterPane):
     """Shows the logs of `Session.log_focus`. It queries the nodes only while it is shown."""
 
     DEFAULT_CSS = """
-    LogsPane Tabs { height: 1; margin-left: 1; }
+    LogsPane Tabs { height: 1; padding-left: 1; }
     LogsPane Underline { display: none; }
     LogsPane Tab { margin-right: 1; color: $foreground; background: $button; }
     LogsPane Tab.-active { color: $background; background: $primary; text-style: bold; }
