@@ -42,6 +42,11 @@ def name_ranges(names: Iterable[str]) -> str:
     return ", ".join(parts)
 
 
+def in_name_order(names: Iterable[str]) -> list[str]:
+    """Return the names sorted as people count: db2 comes before db10."""
+    return sorted(names, key=lambda name: (_split_number(name)[0], len(name), name))
+
+
 def _split_number(name: str) -> tuple[str, str]:
     """Return a name without the digits at its end, and those digits."""
     stem = name.rstrip(digits)

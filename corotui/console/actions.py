@@ -1,6 +1,7 @@
 """The everyday actions in the console: their keys, their typed commands, and the way to their confirmation."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 
 from corotui.changes.actions.requests import (
@@ -164,6 +165,20 @@ def action_keys(console: Session, subject: object) -> Sequence[KeyBinding]:
         ),
         constraint_key(console, selected, refusal),
     )
+
+
+def ending_keys(console: Session, subject: object) -> list[KeyBinding]:
+    """Return the key that ends the maintenance mode of the cluster, and the one for the selected node's standby."""
+    keys = {key.key: key for key in action_keys(console, subject)}
+    if not keys:
+        return []
+    ending = []
+    if not _cluster_maintenance(console).is_on:
+        ending.append(replace(keys["M"], label="end maintenance…"))
+    nodes = (console.overview or EMPTY_OVERVIEW).nodes
+    if any(node.name == subject and not _standby(node).is_on for node in nodes):
+        ending.append(replace(keys["S"], label="end standby…"))
+    return ending
 
 
 def _choose_target(console: Session, overview: Overview, row: GridRow | None) -> None:

@@ -48,6 +48,9 @@ class CommandScreen(Protocol):
     def use_theme(self, name: str) -> None:
         """Switch to another theme."""
 
+    def choose_theme(self) -> None:
+        """Open the list of themes."""
+
 
 def all_entries(screen: CommandScreen) -> list[Entry]:
     """Return the palette entries in order: commands, nodes, services, findings, options and glossary terms."""
@@ -209,6 +212,7 @@ def commands(screen: CommandScreen) -> Mapping[str, Callable[[], object]]:
         "restore": partial(screen.in_pane, Step.ROLLOUT, lambda pane: pane.press("b")),
         "save log": console.save_log,
         **({} if console.is_saved else {"save cluster": console.offer_to_save}),
+        "theme": screen.choose_theme,
         **{f"theme {name}": partial(screen.use_theme, name) for name in THEME_NAMES},
         "refresh": console.discover,
         "review": partial(console.show_extra_pane, "review"),

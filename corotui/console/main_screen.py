@@ -38,9 +38,10 @@ from corotui.console.reboot import stop_reboot
 from corotui.console.render.header import render_header
 from corotui.console.render.layout import RenderContext, Row, StyledLine, mark, plain_text
 from corotui.console.render.progress import describe_wait
+from corotui.console.search import Entry
 from corotui.console.session import READONLY_REASON, UNSAVED_REASON, Session
 from corotui.console.terminal.app import ConsolePart
-from corotui.console.themes import remember_theme
+from corotui.console.themes import THEME_NAMES, remember_theme
 from corotui.console.toast import Toaster
 from corotui.console.widgets import CommandInput, HeaderBar, KeyHints, MessageBar, RowList, TabLine
 from corotui.workflow.state import FAILOVER_VIEW, Step, StepState, WorkflowState
@@ -305,6 +306,11 @@ class MainScreen(ConsolePart, Screen[None]):
         self.console_app.use_theme(name)
         self.console.attempt(partial(remember_theme, name))
 
+    def choose_theme(self) -> None:
+        """Open the list of themes."""
+        entries = [Entry(name, "", partial(self.use_theme, name)) for name in THEME_NAMES]
+        self.console.open_dialog(PaletteDialog(entries, "a theme", heading="Theme"))
+
     def _redraw(self) -> None:
         self.console_app.redraw()
 
@@ -319,16 +325,22 @@ class MainScreen(ConsolePart, Screen[None]):
     def _show_actions(self) -> None:
         pane = self.pane
         selected = pane.selected
+        tools = [key for key in self.global_keys if key.key in ("slash", "ctrl+p")]
+        tools.append(KeyBinding(":theme", "colors", self.choose_theme))
 
         def run(key: KeyBinding | None) -> None:
             self._menu = None
-            if key is not None:
+            if key in tools:
+                key.action()
+            elif key is not None:
                 pane.press_if_unchanged(key, selected)
 
         refusal = self.console.refusal()
         passing = {refusal, self.console.refusal(changes=False)} - {READONLY_REASON}
         screen = pane.heading or pane.title()
-        self._menu = ActionMenu(self._pane_keys(), pane.selection_name, screen, refusal=refusal, passing=passing)
+        self._menu = ActionMenu(
+            self._pane_keys(), pane.selection_name, screen, refusal=refusal, passing=passing, tools=tools
+        )
         self.console.open_dialog(self._menu, run)
 
     def on_resize(self) -> None:

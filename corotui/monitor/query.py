@@ -202,7 +202,8 @@ async def _query_first(
 ) -> tuple[Pacemaker | None, CibCopy | None]:
     found: Pacemaker | None = None
     without_cib: Pacemaker | None = None
-    for view in sorted(views, key=lambda view: view.name not in ring.members):
+    # While packets pass in one direction only, the others can still count a node that is alone by its own view.
+    for view in sorted(views, key=lambda view: (view.name not in ring.members, not view.quorate)):
         try:
             if started and view.name in started:
                 state, cib = await started[view.name]

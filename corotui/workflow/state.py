@@ -165,6 +165,11 @@ class Progress:
     shown_in: str = Step.ROLLOUT
     """The step that shows the progress of a change, or FAILOVER_VIEW."""
 
+    @property
+    def ended_steps(self) -> int:
+        """The number of steps that have ended on every node that has begun them."""
+        return sum(all(cell.state in _ENDED for cell in row.values()) for row in self.cells.values() if row)
+
     def after(self, event: StepChanged) -> Progress:
         """Return a copy of the progress with the event applied. A new step is appended to the table."""
         node = event.node or ""

@@ -3,7 +3,7 @@
 import pytest
 
 from corotui.cluster.model import Cluster, Node
-from corotui.cluster.short_names import table_labels
+from corotui.cluster.short_names import in_name_order, table_labels
 
 
 @pytest.mark.parametrize(
@@ -24,3 +24,7 @@ def test_short_name_selects_a_node_only_if_it_is_unique(names: str, word: str, f
 def test_tables_keep_the_domains_that_tell_nodes_apart() -> None:
     assert tuple(table_labels(["db1.example", "db2.example", "app"]).values()) == ("db1", "db2", "app")
     assert tuple(table_labels(["db.east", "db.west"]).values()) == ("db.east", "db.west")
+
+
+def test_names_are_ordered_by_their_numbers() -> None:
+    assert in_name_order(["db10", "web1", "db2", "db"]) == ["db", "db2", "db10", "web1"]

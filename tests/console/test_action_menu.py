@@ -51,6 +51,22 @@ async def test_readonly_menu_lists_no_change_and_gives_the_reason_once() -> None
         assert ui.words.count(READONLY_REASON) == 1
 
 
+@pytest.mark.parametrize(("button", "shown"), [("Colors", "a theme"), ("Search", "a screen, command")])
+async def test_menu_leads_the_mouse_to_the_themes_and_the_search(button: str, shown: str) -> None:
+    async with console(overviews.database()) as ui:
+        await ui.click(". actions")
+        await ui.click(button)
+        assert shown in ui.words
+
+
+async def test_menu_leads_the_mouse_to_the_filter() -> None:
+    async with console(overviews.database()) as ui:
+        await ui.click(". actions")
+        await ui.click("Filter")
+        await ui.press(*"node2", "enter")
+        assert ui.pane.filtered_list.filter_text == "node2"
+
+
 async def test_click_runs_an_action_ignores_a_heading_and_closes_the_menu_from_outside() -> None:
     async with console(overviews.database()) as ui:
         await ui.press("full_stop")

@@ -18,7 +18,7 @@ from corotui.diagnosis.description.definition import Definition, Parameter
 from corotui.diagnosis.description.query import Description
 from corotui.diagnosis.doctor.assess.differences import ProfileDifference
 from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
-from corotui.diagnosis.doctor.log_focus import diagnosis_focus
+from corotui.diagnosis.doctor.log_focus import FocusFinder, diagnosis_focus
 from corotui.diagnosis.log_context.novelty import NewLine
 from corotui.monitor.diagnosis_trigger import symptoms_of
 from corotui.monitor.model import LoggedLine
@@ -70,6 +70,21 @@ async def test_every_screen_has_the_logs_and_gets_back_without_a_new_query(scree
         calls = list(ui.called)
         await ui.press("escape")
         assert (ui.pane.heading, ui.called) == (heading, calls)
+
+
+async def test_logs_of_a_healthy_node_have_only_its_lines_and_its_shell() -> None:
+    async with console(overviews.database()) as ui:
+        ui.workflow.ring.log = [LoggedLine(NOW - 9, name, f"line of {name}", "corosync") for name in ("node2", "node3")]
+        ui.pane.select("node2")
+        await ui.press("o")
+        await ui.until(lambda: "line of node2" in ui.words)
+        assert "node3" not in ui.words
+        assert "shell on node2" in ui.words
+
+
+def test_finding_about_one_standby_leads_to_its_node() -> None:
+    finding = Finding(Severity.WARNING, "standby-unfit", "pgsql is behind.", "node3", place="pgsql", basis=REPORTED)
+    assert FocusFinder(overviews.database().ring, ()).of_finding(finding).nodes == ("node3",)
 
 
 async def test_read_only_console_has_no_shell() -> None:

@@ -7,6 +7,7 @@ import pytest
 
 from corotui.changes.actions.requests import CleanupRequest, MaintenanceRequest, MoveRequest, StandbyRequest
 from corotui.cluster.basis import SEEN
+from corotui.cluster.events import ProgressState
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.model import ClientProbe
 from corotui.cluster.subject import Part, Subject
@@ -30,10 +31,12 @@ from corotui.monitor.stability.model import Disturbance, DisturbanceKind, KnownC
 from corotui.monitor.verdict.decide import cluster_verdict
 from corotui.stack.pacemaker.cib import FenceDevice
 from corotui.stack.pacemaker.cib_history import AgentOperation, OperationResult
+from corotui.stack.pacemaker.resource_config import Location
 from corotui.stack.pacemaker.scheduler_output import Inspection
-from corotui.stack.pacemaker.status import Failure, Pacemaker, PacemakerStatus, QueryProblem
+from corotui.stack.pacemaker.status import Ban, Failure, Pacemaker, PacemakerStatus, QueryProblem
+from corotui.stack.pacemaker.values import INFINITY
 from corotui.workflow.fencing_stage import FencingStage
-from corotui.workflow.state import Step
+from corotui.workflow.state import Progress, ProgressCell, ProgressKind, Step
 from tests.support import console_states, fencing_states, overviews
 from tests.support.open_console import Console, console
 from tests.support.overviews import DB, NODES, POWER, diagnosed
@@ -285,6 +288,41 @@ async def test_step_is_withheld_while_corosync_is_giving_a_member_up() -> None:
     async with console(state) as ui:
         assert "All links to node2 are down" in ui.text
         assert as_sentence(state.diagnosis.guidance.title) not in ui.words
+
+
+@pytest.mark.parametrize(
+    ("state", "button", "request_"),
+    [
+        (IN_STANDBY, "End standby", StandbyRequest(("node1",), is_on=False)),
+        (overviews.with_services(DB, maintenance=True), "End maintenance", MaintenanceRequest(is_on=False)),
+    ],
+)
+async def test_card_has_a_button_that_ends_a_standby_or_the_maintenance(state, button: str, request_: object) -> None:
+    async with console(state) as ui:
+        await ui.click(button)
+        assert ("plan_action", request_) in ui.workflow.calls
+
+
+async def test_card_names_the_running_change_and_counts_its_steps() -> None:
+    cells = {
+        "stop": {"node1": ProgressCell(ProgressState.DONE)},
+        "start": {"node1": ProgressCell(ProgressState.RUNNING)},
+    }
+    progress = Progress(
+        ProgressKind.ROLLOUT, "Restart of node1", ("stop", "start", "ring"), ("node1",), cells, running=True
+    )
+    async with console(overviews.database()) as ui:
+        await ui.become(replace(overviews.database(), progress=progress, busy="restarting"))
+        assert "Restart of node1: in progress, 1 of 3 steps done." in ui.words
+
+
+async def test_card_names_the_ban_that_keeps_an_instance_stopped() -> None:
+    name = "cli-ban-pgsql-on-node1"
+    cib = replace(overviews.scores(1000, 1001, 990), locations=(Location(name, "pgsql", "node1", -INFINITY),))
+    database = replace(DB, nodes=("node2", "node3"), stopped_instances=1)
+    bans = {"bans": {"pgsql": ("node1",)}, "ban_constraints": (Ban(name, "pgsql", "node1", -INFINITY),)}
+    async with console(overviews.with_services(database, POWER, cib=cib, **bans)) as ui:
+        assert f"Seen A move or ban command left {name}." in ui.words
 
 
 async def test_problem_without_a_diagnosis_says_what_is_known_about_clients() -> None:

@@ -24,7 +24,7 @@ def faults_of(state, name: str, parts: list[str]) -> list[str]:
     if problems and name != "ring":
         shown = " ".join(map(words_of, parts))
         wanted = [problems[0].what, guidance.title]
-        if guidance.impact == "No services are configured.":  # it would be the only bold sentence of an outage
+        if name == "doctor" and guidance.impact == "No services are configured.":  # it would be the only bold sentence
             faults += [f"in view: {guidance.impact}"] if words_of(guidance.impact) in shown else []
         else:
             wanted.append(guidance.impact)

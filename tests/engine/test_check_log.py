@@ -1,5 +1,7 @@
 """The outages that follow from the results of a check."""
 
+import re
+
 from corotui.cluster.dataclass_json import decode, encode
 from corotui.engine.observe.check_log import CheckHistory, CheckLog, with_check_failures
 from corotui.engine.observe.deviation_text import describe_downtime
@@ -28,6 +30,11 @@ def test_outage_ends_when_the_check_passes():
 def test_pass_between_two_outages_keeps_them_apart():
     history = PASSED.after_pass(109, ("node3",)).after_failure(120, ("node3",), is_earlier=False)
     assert periods(history, MOVE) == [(100, 108, Witness.PACEMAKER), (120, None, Witness.CHECK)]
+
+
+def test_outage_within_one_second_has_one_time():
+    (sentence,) = describe_downtime([MeasuredOutage("web", 100.1, 100.5, cause=OutageCause.CHANGE)])
+    assert re.fullmatch(r"web was down at [\d:]{8} \(less than 1 s\), and is up again\.", sentence)
 
 
 def test_other_services_and_hanging_writes_stay_as_they_are():

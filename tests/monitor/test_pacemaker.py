@@ -289,3 +289,18 @@ async def test_next_member_is_queried_if_the_cib_was_not_read(monkeypatch, broke
     ring = replace(ring, nodes=tuple(replace(view, has_pacemaker=True) for view in ring.nodes))
     state, _ = await query.query_pacemaker_and_cib(ring, shell)
     assert state.asked == asked
+
+
+async def test_member_that_is_alone_by_its_own_view_is_queried_last(monkeypatch) -> None:
+    async def fetch(name, _):
+        return Pacemaker(PacemakerStatus.KNOWN, name), None
+
+    async def shell(name):
+        return name
+
+    monkeypatch.setattr(query, "fetch_state_and_cib", fetch)
+    ring = ring_of(*NAMES)
+    alone, *others = ring.nodes
+    views = (replace(alone, members=("node1",)), *(replace(view, quorate=True) for view in others))
+    state, _ = await query.query_pacemaker_and_cib(replace(ring, nodes=views), shell)
+    assert state.asked == "node2"

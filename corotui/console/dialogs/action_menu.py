@@ -15,13 +15,22 @@ class ActionMenu(PickDialog[KeyBinding | None]):
     max_width = 90
 
     def __init__(
-        self, keys: Sequence[KeyBinding], selection: str, screen: str, *, refusal: str, passing: Collection[str]
+        self,
+        keys: Sequence[KeyBinding],
+        selection: str,
+        screen: str,
+        *,
+        refusal: str,
+        passing: Collection[str],
+        tools: Sequence[KeyBinding],
     ) -> None:
         """`selection` and `screen` are the headings of the actions for the selected item and for the screen.
 
         `refusal` is why no change can start. A disabled action is listed only if its reason is one of `passing`.
+        `tools` are keys of the console itself, which become buttons.
         """
-        super().__init__("Actions")
+        self._tools = {key.shown_key: key for key in tools if key.shown_key != NO_KEY}
+        super().__init__("Actions", others={shown: key.label for shown, key in self._tools.items()})
         self._headings = {KeyScope.SELECTION: selection, KeyScope.SCREEN: screen, KeyScope.CLUSTER: "Cluster"}
         self._refusal = refusal
         self._keys = [key for key in keys if key.scope in self._headings and key.key not in ("enter", "escape")]
@@ -61,7 +70,7 @@ class ActionMenu(PickDialog[KeyBinding | None]):
 
     def on_key(self, event: events.Key) -> None:
         """The key of an omitted action closes the menu too, so that the screen shows why it does not apply."""
-        pressed = next((key for key in self._keys if key.shown_key == event.key), None)
+        pressed = next((key for key in self._keys if key.shown_key == event.key), self._tools.get(event.key))
         if pressed is not None:
             event.stop()
             event.prevent_default()
@@ -69,4 +78,4 @@ class ActionMenu(PickDialog[KeyBinding | None]):
 
     def choose(self, key: str) -> None:
         selected = next((action for action in self.offered if action.key == self.pick_list.selected), None)
-        self.answer(selected if key == "enter" else None)
+        self.answer(selected if key == "enter" else self._tools.get(key))

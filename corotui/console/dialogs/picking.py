@@ -10,6 +10,7 @@ from textual.widget import Widget
 from textual.widgets import OptionList
 from textual.widgets.option_list import Option
 
+from corotui.console.controls import Buttons
 from corotui.console.dialogs.base import Dialog
 from corotui.console.render.layout import RenderContext, Row, StyledLine
 from corotui.console.terminal.app import ConsolePart
@@ -84,8 +85,10 @@ class PickDialog[T](Dialog[T]):
 
     max_width = 76
 
-    def __init__(self, heading: str, *, back: str = "back", button: str = "select") -> None:
-        super().__init__(heading, {"esc": back, "enter": button})
+    def __init__(
+        self, heading: str, *, back: str = "back", button: str = "select", others: Buttons = frozendict()
+    ) -> None:
+        super().__init__(heading, {"esc": back, **others, "enter": button})
         self.pick_list = PickList()
 
     def entries(self, context: RenderContext) -> Sequence[Row]:

@@ -124,9 +124,9 @@ class Card(Panel):
 
     def show_contents(self, keys: Sequence[KeyBinding], context: RenderContext, room: int) -> int:
         """Show what `read` has decided, with a button for each key. Return the card's height."""
-        reboot = self._session.state.running_reboot
-        has_bar = reboot is not None and room > len(self._first) + _ROOM_BESIDE_BAR
-        self.show_progress(finished_share(reboot) if reboot is not None and has_bar else None)
+        share = _finished_share(self._session.state)
+        has_bar = share is not None and room > len(self._first) + _ROOM_BESIDE_BAR
+        self.show_progress(share if has_bar else None)
         frame = BORDERS + bool(keys) + has_bar
         entries = render_entries(self._entries, context, room - frame - len(self._first) - len(self._last))
         if self._is_planned:
@@ -141,6 +141,16 @@ class Card(Panel):
     def show_buttons(self, keys: Sequence[KeyBinding], context: RenderContext) -> None:
         self._buttons.display = bool(keys)
         self._buttons.show_keys(keys, context.width)
+
+
+def _finished_share(state: WorkflowState) -> float | None:
+    """Return how much of the running change is done, or None if none is running."""
+    if state.running_reboot is not None:
+        return finished_share(state.running_reboot)
+    progress = state.progress
+    if progress is None or not progress.running or not progress.steps:
+        return None
+    return progress.ended_steps / len(progress.steps)
 
 
 def _current_gaps(state: WorkflowState, ring: Ring) -> list[QueryGap]:

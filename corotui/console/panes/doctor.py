@@ -33,12 +33,12 @@ from corotui.console.render.findings import (
     summarize_findings,
 )
 from corotui.console.render.layout import RenderContext, Row, StyledLine, cut_rows, mark, sections
-from corotui.console.render.problem import has_clients
 from corotui.console.ring_picture import ShapePanel
 from corotui.console.session import Session
 from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Diagnosis, Guidance
 from corotui.diagnosis.log_context.text import describe_heading, describe_line
 from corotui.monitor.changes.unfinished import CHANGE_INTERRUPTED
+from corotui.monitor.model import Ring
 from corotui.monitor.ring_shape import ring_shape
 from corotui.workflow.state import WorkflowState
 
@@ -70,7 +70,7 @@ def render_doctor(
     has_problem = any(finding.code != PEERS_NOT_CHECKED for finding in causes)
     step = _render_step(guidance, context, can_recover=bool(state.recoverable))
     gaps = state.diagnosis.gaps if state.diagnosis else ()
-    has_impact = guidance.impact and (guidance.outage or state.ring is None or has_clients(state.ring))
+    has_impact = guidance.impact and (guidance.outage or state.ring is None or _has_clients(state.ring))
     head = context.text(guidance.impact, style="strong") if has_impact else []
     items = []
     for finding in causes:
@@ -314,3 +314,9 @@ class DoctorPane(QueryPane):
 
     def query_nodes(self) -> None:
         self.start(self.workflow.doctor.diagnose)
+
+
+def _has_clients(ring: Ring) -> bool:
+    """False for corosync alone while it has quorum. The overview has said that there are none."""
+    has_pacemaker = any(view.has_pacemaker for view in ring.nodes) or ring.pacemaker is not None
+    return has_pacemaker or ring.is_proxmox or not ring.quorate

@@ -140,8 +140,17 @@ class LogsPane(ClusterPane):
         self._focus = replace(self.console.log_focus or LogFocus("the cluster"), is_narrow=False)
         self._excerpts = {}
         self.row_list.set_filter("")
-        is_calm_node = self._focus.at is None and not self._focus.resources
-        self._show(Lines.CLUSTER if is_calm_node else Lines.NEW, self._focus.at)
+        self._show(Lines.CLUSTER if self._is_calm else Lines.NEW, self._focus.at)
+
+    @property
+    def _is_calm(self) -> bool:
+        """True for nodes or a cluster without a fault."""
+        return self._focus.at is None and not self._focus.resources
+
+    @property
+    def _only_nodes(self) -> Sequence[str]:
+        """The nodes whose cluster lines are shown, or none for all. A fault is best read from all sides."""
+        return self._focus.nodes if self._is_calm else ()
 
     def _show(self, lines: Lines, at: float | None) -> None:
         self._lines = lines
@@ -160,10 +169,11 @@ class LogsPane(ClusterPane):
     def summary(self, state: WorkflowState) -> str:
         excerpt = self._excerpts.get(self._lines)
         if excerpt is None:
-            return "all nodes"
+            return "" if self._lines is Lines.CLUSTER and self._only_nodes else "all nodes"
         count = f"{excerpt.total:,}" if self._lines is Lines.ALL else f"{len(excerpt.lines)} of {excerpt.total:,}"
         until = "now" if self._is_following else format_clock(excerpt.period.until)
-        return f"{count} lines, {format_clock(excerpt.period.since)} to {until}"
+        nodes = " of all nodes" if self._only_nodes else ""
+        return f"{count} lines{nodes}, {format_clock(excerpt.period.since)} to {until}"
 
     @property
     def _is_following(self) -> bool:
@@ -171,7 +181,9 @@ class LogsPane(ClusterPane):
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
         if self._lines is Lines.CLUSTER:
-            rows = render_merged(self.console.logged, self._focus, context)
+            nodes = self._only_nodes
+            lines = [line for line in self.console.logged if not nodes or line.node in nodes]
+            rows = render_merged(lines, self._focus, context)
             return rows or context.note("The journal has no corosync messages yet.")
         excerpt = self._excerpts.get(self._lines)
         if excerpt is None:

@@ -12,7 +12,7 @@ from textual.widget import Widget
 from corotui.cluster.finding import Finding, Remedy
 from corotui.cluster.phrasing import format_clock, format_count
 from corotui.console.acknowledgement import acknowledge_key
-from corotui.console.actions import action_keys
+from corotui.console.actions import action_keys, ending_keys
 from corotui.console.controls import BORDERS, DetailsPanel, Panel
 from corotui.console.failover import failover_key
 from corotui.console.first_service import next_step_key, start_due_check, trial_keys
@@ -302,6 +302,7 @@ class OverviewPane(ClusterPane):
             if count := self.card.new_line_count:
                 first.append(replace(logs, label=format_count(count, "new log line")))
                 last = [shell]
+            last = [*ending_keys(self.console, self.selected), *last]  # never first: somebody may still be working
         elif step := next_step_key(self.console, self.style_context.now()):
             first = [step]
         if self.card.has_past or (self.card.has_problem and not self._has_present_trouble):

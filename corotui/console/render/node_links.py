@@ -15,6 +15,8 @@ _WIDE = 110
 """The minimum page width for the full latency graph and the loss graph."""
 _MEDIUM = 76
 """The minimum page width for a half-size latency graph. Narrower pages get a quarter-size graph."""
+_NARROW = 66
+"""The minimum page width for any graph and the peak. Below it, they would shorten the names and the figures."""
 _HIGH_LOSS = 50
 """The packet loss, in percent, at which a bar reaches its full height."""
 
@@ -36,7 +38,7 @@ def render_links(node: NodeView, context: RenderContext, figures: LinkMetrics | 
     ]
     if figures is not None:
         columns.append(Column("average", lambda link: latency_text(link.latency), right_aligned=True))
-    if figures:
+    if figures and context.width >= _NARROW:
         columns.append(Column("past", lambda link: _latency_graph(samples(link))))
         columns.append(Column("peak", lambda link: latency_text(_peak([*samples(link), link])), right_aligned=True))
     columns.append(Column("loss", lambda link: "" if link.loss is None else f"{link.loss} %", right_aligned=True))

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from corotui.cluster.finding import MEMBER_MISSING, Finding, Severity, worst_severity
 from corotui.cluster.gaps import QueryGap, describe_gaps
 from corotui.cluster.phrasing import format_clock
+from corotui.console.render.grid import describe_leftovers
 from corotui.console.render.labelled import LabelledText, as_sentence
 from corotui.console.render.layout import STALE_AFTER, RenderContext, StyleName
 from corotui.monitor.health import HealthKind, has_recurring_fault
@@ -16,12 +17,14 @@ from corotui.monitor.pacemaker_checks.codes import PACEMAKER_UNKNOWN, STANDBY_UN
 from corotui.monitor.services.age import stale_services_time
 from corotui.monitor.stability.text import describe_counts, describe_last_departure
 from corotui.stack.logs.last_errors import without_decoration
+from corotui.stack.pacemaker.services import ServiceState
 lazy from corotui.diagnosis.doctor.guidance import Diagnosis
 
 _IN_GRID = ("replication-unknown", STANDBY_UNFIT)
 _IN_PICTURE = (LINK_DOWN, MEMBER_MISSING)
 _STYLES: dict[Severity, StyleName] = {Severity.ERROR: "broken", Severity.WARNING: "needs"}
 _CAUSE_ROWS = 4
+_NOT_EXAMINED = LabelledText("Cause", "Not examined yet.", "context")
 
 
 def present_entries(
@@ -47,9 +50,9 @@ def present_entries(
     findings = _finding_entries(ring, context.now)
     has_trouble = bool(findings) or any(trouble.kind is not HealthKind.UNSTABLE for trouble in overview.troubles)
     effect = overview.verdict.effect
-    if is_settled and has_trouble and effect and has_clients(ring) and (is_preliminary or not causes):
+    if is_settled and has_trouble and effect and (is_preliminary or not causes):
         entries.insert(0, LabelledText("Clients", effect, "broken" if overview.verdict.has_outage else ""))
-    entries += causes or findings
+    entries += causes or findings or _leftover_entries(overview, context)
     is_explained = any(finding.code == PACEMAKER_UNKNOWN and finding.severity in _STYLES for finding in ring.findings)
     if are_services_unread(ring) and ring.any_reachable and not is_explained:
         entries.append(LabelledText("Unknown", _why_unread(ring), "needs"))
@@ -82,12 +85,6 @@ def _age_entries(ring: Ring, now: float) -> Iterator[LabelledText]:
         yield LabelledText("Old data", f"The services are shown as they were at {format_clock(taken_at)}.", "needs")
 
 
-def has_clients(ring: Ring) -> bool:
-    """False for corosync alone while it has quorum. The effect on clients is then no more than that there are none."""
-    has_pacemaker = any(view.has_pacemaker for view in ring.nodes) or ring.pacemaker is not None
-    return has_pacemaker or ring.is_proxmox or not ring.quorate
-
-
 def _advice(overview: Overview, context: RenderContext) -> Iterator[LabelledText]:
     kinds = [trouble.kind for trouble in overview.troubles]
     if kinds[:1] == [HealthKind.CHECK_NOT_APPROVED]:
@@ -117,9 +114,21 @@ def _finding_entries(ring: Ring, now: float) -> list[LabelledText]:
     if len(drawn) > 1:  # one for each node or path, where the picture shows them all at once
         urgent = [item for item in urgent if item not in drawn]
     if not urgent:
-        return [LabelledText("Cause", "Not examined yet.", "context")]
+        return [_NOT_EXAMINED]
     first, *others = urgent
     return [LabelledText("Seen", first.what, _STYLES[first.severity]), *_other_entries(others)]
+
+
+def _leftover_entries(overview: Overview, context: RenderContext) -> list[LabelledText]:
+    """A ban can stop an instance without any failure, and so without a finding."""
+    names = []
+    for row in overview.rows:
+        if row.state is not ServiceState.UP:
+            names += [name for constraints in row.leftovers.values() for name in constraints]
+    if not names:
+        return []
+    advice = f"If that is no longer wanted, select its line under Services and press {context.key('x')}."
+    return [LabelledText("Seen", describe_leftovers(names), "needs"), LabelledText("Next", advice)]
 
 
 def _urgency(finding: Finding) -> tuple[bool, bool]:
@@ -156,7 +165,7 @@ def diagnosis_entries(diagnosis: Diagnosis, *, is_busy: bool, new_line: LoggedLi
     entries = []
     impact = "" if diagnosis.has_loop else guidance.impact  # it changes with each attempt
     is_repeated = first.what.startswith(impact.removesuffix("."))
-    if not is_repeated and (diagnosis.ring is None or has_clients(diagnosis.ring)):
+    if not is_repeated:
         entries.append(LabelledText("Clients", impact))
     entries.append(LabelledText("Cause", first.headline, "strong", _CAUSE_ROWS))
     effect = guidance.finding
@@ -176,8 +185,10 @@ def earlier_diagnosis_entries(diagnosis: Diagnosis, ring: Ring, now: float) -> l
     causes = diagnosis.lasting_causes(ring)
     if not causes:
         return []
-    entries = [LabelledText("Cause", f"At {format_clock(diagnosis.at)}: {item.headline}", "strong") for item in causes]
-    findings = _finding_entries(ring, now)
+    first, *others = causes
+    entries = [LabelledText("Cause", f"At {format_clock(diagnosis.at)}: {first.headline}", "strong")]
+    entries += _other_entries(others)
+    findings = [entry for entry in _finding_entries(ring, now) if entry != _NOT_EXAMINED]
     if worst_severity(ring.findings).rank < worst_severity(causes).rank:
         return [*findings, *entries]
     return [*entries, *findings]

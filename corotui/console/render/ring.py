@@ -85,10 +85,10 @@ def render_operation_note(state: WorkflowState, context: RenderContext) -> list[
     progress = state.progress
     if progress is None or not progress.running:
         return []
-    operation = "An operation is in progress."
-    if not progress.in_this_process:
-        operation = f"{progress.title}: in progress by {progress.operator or 'another corotui'}."
-    return context.text(f"{operation} Nodes and links may be down temporarily.", first=mark("busy"))
+    operator = "" if progress.in_this_process else f" by {progress.operator or 'another corotui'}"
+    steps = f", {progress.ended_steps} of {format_count(len(progress.steps), 'step')} done" if progress.steps else ""
+    text = f"{progress.title}: in progress{operator}{steps}. Nodes and services may be down temporarily."
+    return context.text(text, first=mark("busy"))
 
 
 def as_planned(line: StyledLine) -> StyledLine:

@@ -1,6 +1,7 @@
 """Chooses the moment, the nodes and the log files for a finding, a service, a node, a link or an event. Pure."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 from math import inf
 
 from corotui.classes import dataclass
@@ -38,7 +39,10 @@ class FocusFinder:
 
     def of_finding(self, finding: Finding) -> LogFocus:
         if self._members(finding.place):
-            return self.of_resource(finding.place)
+            focus = self.of_resource(finding.place)
+            if focus.at is None and finding.node in focus.nodes:  # one instance has trouble that is no failure
+                return replace(focus, nodes=(finding.node,))
+            return focus
         nodes = sorted(affected_nodes(finding) & {view.name for view in self.ring.nodes})
         if finding.at is not None:
             return self._at(format_list(nodes) or "the cluster", nodes, finding.at, finding.what)

@@ -8,7 +8,7 @@ from corotui.diagnosis.incidents.selection import SelectedBy, Selection, ended_a
 from corotui.diagnosis.incidents.severity import severity_of
 
 _NO_INCIDENT = "No incident was found for"
-_UNRELATED = "The logs do not link the present state to the incident below."
+_UNRELATED = "The logs do not link it to the present state."
 _SEE_DOCTOR = "Run `corotui doctor` for the next step."
 
 
@@ -66,7 +66,7 @@ def saved_lead_text(selection: Selection) -> str:
 
 def _standing_text(selection: Selection, incident: Incident, now: float) -> str:
     course = _course_text(selection, incident, now)
-    return f"{_UNRELATED} {course}" if selection.is_unrelated else course
+    return f"{course} {_UNRELATED}" if selection.is_unrelated else course
 
 
 def _course_text(selection: Selection, incident: Incident, now: float) -> str:
@@ -77,7 +77,7 @@ def _course_text(selection: Selection, incident: Incident, now: float) -> str:
     end = ended_at(incident)
     if end is not None:
         time = format_clock(end) if format_date(end) == format_date(now) else format_datetime(end)
-        return f"This incident ended at {time}, {format_age(now - end)} ago."
+        return f"The incident below ended at {time}, {format_age(now - end)} ago."
     age = format_age(now - incident.start)
     present = selection.present
     # A disabled resource is no problem, although it has not returned.

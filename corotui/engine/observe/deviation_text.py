@@ -133,6 +133,8 @@ def _describe_periods(outages: Sequence[MeasuredOutage]) -> str:
         seconds = outage.until - outage.since
         length = f"at most {math.ceil(seconds)} s" if outage.is_upper_bound else f"about {max(1, round(seconds))} s"
         period = f"from {format_clock(outage.since)} until {format_clock(outage.until)} ({length})"
+        if format_clock(outage.since) == format_clock(outage.until):
+            period = f"at {format_clock(outage.since)} (less than 1 s)"
         if outage.cause is OutageCause.FAILURE:
             period = f"from {format_clock(outage.since)} or earlier until {format_clock(outage.until)}"
         periods.append(period + _CAUSES.get(outage.cause, "") + _according_to(outage))

@@ -13,6 +13,7 @@ from corotui.cluster.phrasing import (
     format_list,
     format_size,
 )
+from corotui.cluster.short_names import in_name_order
 from corotui.monitor.events.kinds import (
     ChangeResult,
     EventCause,
@@ -224,4 +225,4 @@ def _link(fields: EventFields) -> str:
 
 
 def _names(names: Sequence[str]) -> str:
-    return format_list(sorted(names), most=MAX_LISTED)
+    return format_list(in_name_order(names), most=MAX_LISTED)

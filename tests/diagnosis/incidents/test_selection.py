@@ -114,8 +114,9 @@ def test_old_incident_is_set_apart_from_a_present_trouble() -> None:
     selection = answer(in_standby(), logs.fenced(0))
     now, blank, earlier = lead_paragraphs(selection)
     assert (now, blank) == ("Now: degraded (node1 is in standby). Run `corotui doctor` for the next step.", "")
-    assert earlier.startswith("The logs do not link the present state to the incident below. This incident ended")
-    assert console_lead_text(selection, NOW).startswith("The logs do not link")
+    assert earlier.startswith("The incident below ended")
+    assert earlier.endswith("The logs do not link it to the present state.")
+    assert console_lead_text(selection, NOW).startswith(earlier)
     assert len(lead_paragraphs(answer(ring(), logs.fenced(0)))) == 1
 
 
