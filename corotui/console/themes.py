@@ -7,9 +7,11 @@ yellow that something needs attention. The accent is for the focus and the main 
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
-from functools import cache
+from functools import cache, partial
+from math import dist
 from pathlib import Path
 
+from rich.color import Color as RichColor
 from rich.style import Style
 from textual.color import Color
 from textual.theme import BUILTIN_THEMES, Theme
@@ -99,14 +101,14 @@ def _own_palette(name: str, column: int) -> Palette:
 def _textual_palette(theme: Theme) -> Palette:
     """Textual derives a readable text color from each color of a theme."""
     generated = theme.to_color_system().generate()
-    background = Color.parse(generated["background"])
+    background = _nearest_of_256(Color.parse(generated["background"]))
     foreground = Color.parse(generated["foreground"])
 
     def text(variable: str) -> str:
         return (background + Color.parse(generated[variable])).hex6
 
     def between(share: float) -> str:
-        return background.blend(foreground, share).hex6
+        return _nearest_of_256(background.blend(foreground, share)).hex6
 
     colors: dict[StyleName, str] = {
         "": foreground.hex6,
@@ -117,7 +119,14 @@ def _textual_palette(theme: Theme) -> Palette:
         "context": between(0.65),
         "rule": between(0.3),
     }
+    theme = replace(theme, background=background.hex6, surface=background.hex6, panel=between(0.1))
     return _make_palette(theme, colors, background.hex6, between(0.1), between(0.18))
+
+
+def _nearest_of_256(color: Color) -> Color:
+    """Rich rounds each channel by itself, which turns the bluish gray of a background into teal."""
+    candidates = [RichColor.from_ansi(number).get_truecolor() for number in range(16, 256)]
+    return Color(*min(candidates, key=partial(dist, color.rgb)))
 
 
 DARK = _own_palette("dark", 0)

@@ -1,9 +1,13 @@
 """The overview's panels: their room, the cursor, the card's buttons, and the mouse."""
 
 from dataclasses import replace
+from math import dist
 from types import SimpleNamespace
 
 import pytest
+from rich.color import ColorSystem
+from textual.color import Color
+from textual.theme import BUILTIN_THEMES
 
 from corotui.cluster.basis import REPORTED
 from corotui.cluster.finding import Finding, Severity
@@ -147,6 +151,13 @@ async def test_chosen_theme_is_remembered(monkeypatch, tmp_path) -> None:
 def test_each_theme_tells_healthy_from_broken(name: str) -> None:
     styles = palette_named(name).styles
     assert len({styles[style].color for style in ("verified", "needs", "broken")}) == 3
+
+
+@pytest.mark.parametrize("name", [name for name in THEME_NAMES if name in BUILTIN_THEMES])
+def test_background_of_a_theme_keeps_its_look_with_256_colors(name: str) -> None:
+    designed = Color.parse(BUILTIN_THEMES[name].to_color_system().generate()["background"])
+    shown = palette_named(name).styles[""].bgcolor.downgrade(ColorSystem.EIGHT_BIT).get_truecolor()
+    assert dist(shown, designed.rgb) < 45
 
 
 async def test_time_alone_does_not_change_a_lost_node() -> None:

@@ -144,11 +144,11 @@ class Card(Panel):
 
 
 def _finished_share(state: WorkflowState) -> float | None:
-    """Return how much of the running change is done, or None if none is running."""
+    """Return how much of the running change is done, or None without a change of several steps."""
     if state.running_reboot is not None:
         return finished_share(state.running_reboot)
     progress = state.progress
-    if progress is None or not progress.running or not progress.steps:
+    if progress is None or not progress.running or len(progress.steps) <= 1:
         return None
     return progress.ended_steps / len(progress.steps)
 

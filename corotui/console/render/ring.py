@@ -86,7 +86,7 @@ def render_operation_note(state: WorkflowState, context: RenderContext) -> list[
     if progress is None or not progress.running:
         return []
     operator = "" if progress.in_this_process else f" by {progress.operator or 'another corotui'}"
-    steps = f", {progress.ended_steps} of {format_count(len(progress.steps), 'step')} done" if progress.steps else ""
+    steps = f", {progress.ended_steps} of {len(progress.steps)} steps done" if len(progress.steps) > 1 else ""
     text = f"{progress.title}: in progress{operator}{steps}. Nodes and services may be down temporarily."
     return context.text(text, first=mark("busy"))
 
