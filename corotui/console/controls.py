@@ -33,7 +33,7 @@ class Panel(ConsolePart, Vertical):
     def show_title(self, title: StyledLine | str, note: StyledLine = EMPTY_LINE, *, tone: StyleName = "") -> None:
         """Set the texts in the upper and the lower border. A `tone` colors the border."""
         self.title_line = StyledLine((title, tone or "strong")) if isinstance(title, str) else title
-        shown = (self.title_line, note, tone, self.style_context.palette)
+        shown = (self.title_line, note, tone, self.style_context.palette, self.style_context.ascii)
         if shown == self._shown:
             return
         self._shown = shown

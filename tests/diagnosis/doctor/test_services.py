@@ -138,6 +138,17 @@ async def test_opt_in_rules_loops_thresholds_and_permissions_are_explained() -> 
     assert [remedy.pacemaker_change for remedy in about(found, "vip").chosen_remedies] == [PacemakerChange.CLEAN_UP]
 
 
+@pytest.mark.parametrize("is_lost", [False, True])
+async def test_node_that_pacemaker_has_just_lost_is_not_said_to_have_never_joined(is_lost: bool) -> None:
+    daemons = load("opt-in")["details"]["node2"]["daemons "][1]
+    edits = [(daemons[daemons.index("uptime 54") :], "uptime 600")]
+    if is_lost:  # corosync's membership was read a moment earlier
+        edits.append(('pending="true" unclean="false"', 'pending="false" unclean="true"'))
+        edits.append(('name="node2" id="2" online="true"', 'name="node2" id="2" online="false"'))
+    codes = [finding.code for finding in await diagnose("opt-in", *edits)]
+    assert ("pacemaker-not-joined" in codes, "node-unclean" in codes) == (not is_lost, is_lost)
+
+
 async def test_unwritable_shared_memory_has_its_own_remedy() -> None:
     first = (await diagnose("opt-in", ("unwritable /var/lib/pacemaker/cib/cib.xml", "unwritable /dev/shm")))[0]
     assert (first.code, first.node) == ("pacemaker-not-joined", "node2")

@@ -198,6 +198,7 @@ def _quote(message: str) -> str:
 def daemon_findings(context: DiagnosisContext, state: Pacemaker, stopped: list[Finding]) -> Iterator[Finding]:
     """`pacemaker-stopped`, `pacemaker-not-joined`. `stopped` has the findings that `corotui status` reports."""
     online = {member.name for member in state.members if member.online}
+    unclean = {member.name for member in state.members if member.unclean and state.fences}
     explained = set()
     without_process = set()
     for node in context.nodes:
@@ -207,7 +208,9 @@ def daemon_findings(context: DiagnosisContext, state: Pacemaker, stopped: list[F
         reason = daemon_reason(context, node, state)
         if host.uptime is not None:
             explained.add(node.name)
-            yield from _not_joined(context, node, state, reason)
+            # A node that is to be fenced has its own finding. It can have been online until a moment ago.
+            if reason is not None or pacemaker_name(node, state) not in unclean:
+                yield from _not_joined(context, node, state, reason)
         elif reason is not None:
             explained.add(node.name)
             found = _finding(node, STOPPED, f"Pacemaker is not running on {node.name}, and {reason.text}.", reason)
