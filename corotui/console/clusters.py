@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import aclosing
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -21,7 +22,7 @@ from corotui.console.dialogs.forms import Form, typed_directory
 from corotui.console.dialogs.prompter import ConsolePrompter
 from corotui.console.help_topics import help_topic
 from corotui.console.keymap.actions import CLUSTER_LIST
-from corotui.console.keys import KeyBinding, default_key, with_own_keys
+from corotui.console.keys import KeyBinding, changed_keys, default_key, with_own_keys
 from corotui.console.main_screen import MainScreen
 from corotui.console.render.clusters import (
     cluster_names,
@@ -49,6 +50,7 @@ lazy from corotui.workflow.new_directory import new_directory_path
 _MAX_PATH = 40  # maximum length of a path in the palette
 _BESIDE_WIDTH = 150  # cells from which the details are beside a long table
 _DETAILS_WIDTH = 70  # cells
+_WELCOME_WIDTH = 78  # cells
 _BELOW_HEIGHT = 20  # lines from which the details are below the table
 _MIN_DETAILS = 11  # lines
 _TABLE_FRAME = BORDERS + 3  # lines of the border, the headings, a gap and the buttons
@@ -70,6 +72,7 @@ class ClusterListScreen(ConsolePart, Screen[None]):
     DEFAULT_CSS = """
     ClusterListScreen > Horizontal { height: 1fr; }
     ClusterListScreen > Horizontal.stacked { layout: vertical; }
+    ClusterListScreen > Horizontal.welcome { align: center middle; }
     """
 
     def __init__(
@@ -106,7 +109,6 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         # Keep references to the widgets, because a status can arrive while the screen is being removed.
         self._header = HeaderBar()
         self._table = RowList()
-        self._table.opens_on_double_click = True
         self._buttons = KeyButtons(self.action_click_key)
         self._panel = Panel(self._table, self._buttons)
         self._details = DetailsPanel()
@@ -124,7 +126,7 @@ class ClusterListScreen(ConsolePart, Screen[None]):
             KeyBinding(
                 "enter",
                 "open",
-                lambda: self._open(self._table.selected) if self.directories else self.action_click_key("n"),
+                self._open_selected,
                 "open the selected cluster; q returns to this list",
             ),
             KeyBinding("n", "new", new, about_new, reason),
@@ -177,7 +179,8 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         self._header.show(summary_line(self.directories, self.seen, context))
         self._key_hints.set_keys(self._keys if self.directories else self._keys[1:], self._always)
         details = self._lay_out()
-        self._render_table(context.width - (details.width if details.width < context.width else 0))
+        width = context.width - (details.width if details.width < context.width else 0)
+        self._render_table(width if self.directories else min(width, _WELCOME_WIDTH))
         if self._is_drawn:
             self._render_details(details)
 
@@ -200,8 +203,14 @@ class ClusterListScreen(ConsolePart, Screen[None]):
 
     def _render_table(self, width: int) -> None:
         context = self.style_context.render_context(width - _MARGINS)
+        context = replace(context, changed_keys=changed_keys(self._chosen_keys))
         self._table.set_rows(cluster_rows(self.directories, self.seen, context))
-        self._panel.show_title("Clusters")
+        self._panel.show_title("Clusters" if self.directories else "No clusters yet")
+        self._panels.set_class(not self.directories, "welcome")
+        self._panel.styles.width = "1fr" if self.directories else width
+        self._table.clicks_to_open = 2 if self.directories else 1  # a way to begin is like a button
+        if not self.directories:
+            self._panel.styles.height = min(self.app.size.height - 2, len(self._table.rows) + BORDERS + 1)
         buttons = [key for key in self._keys if key.key in _BUTTON_KEYS and not key.disabled_reason]
         self._buttons.show_keys(buttons if self.directories and self._is_drawn else (), context.width)
 
@@ -346,6 +355,13 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         """Close the cluster list so that `corotui practice` runs with these arguments."""
         self.practice = ("practice", *arguments)
         self.request_quit()
+
+    def _open_selected(self) -> None:
+        selected = self._table.selected
+        if isinstance(selected, str):  # without clusters, the list has the ways to begin
+            self.action_click_key(selected)
+        else:
+            self._open(selected)
 
     def _open(self, directory: object) -> None:
         if isinstance(directory, Path):  # a filter can leave the list empty

@@ -193,8 +193,8 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
 
     follows = False
     """True if the cursor stays on the last item while rows are added, as in a log."""
-    opens_on_double_click = False
-    """True if Enter only shows more about the selected item, so that a double click may do the same."""
+    clicks_to_open = 0
+    """The number of clicks on an item that press Enter, or 0. Only a harmless Enter may have one."""
     is_ranked = False
     """True if a cursor on the first item stays first when the order changes, so that the best item is in view."""
 
@@ -344,7 +344,7 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
         for index, item in enumerate(self._items):
             if item.start <= y < item.end:
                 self._move_cursor(index)
-                if event.chain == 2 and self.opens_on_double_click:
+                if event.chain == self.clicks_to_open:
                     await self.run_action("screen.click_key('enter')")
 
     def _move_cursor(self, index: int) -> None:

@@ -1,4 +1,4 @@
-"""The action menu, the footer beside it, and the removal of leftover constraints."""
+"""The action menu, the footer and the buttons beside it, and the removal of leftover constraints."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -143,3 +143,11 @@ async def test_open_menu_enables_its_actions_when_a_query_ends() -> None:
         assert [key.key for key in menu.offered] == listed
         assert not next(key for key in menu.offered if key.key == "R").disabled_reason
         await ui.until(lambda: "gathering facts" not in ui.words)  # the repaint can follow later
+
+
+async def test_setup_has_a_button_for_its_main_action_but_not_while_enter_types() -> None:
+    async with console(console_states.configured()) as ui:
+        await ui.click("e Edit")
+        assert "↵ Save" not in ui.text
+        await ui.click("Esc Done")
+        assert "↵ Save corosync.conf and continue" in ui.text

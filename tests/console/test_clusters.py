@@ -172,6 +172,21 @@ async def test_empty_cluster_list_rejects_invalid_paths_and_creates_a_cluster_at
     assert (tmp_path / "db/cluster.toml").exists()
 
 
+@pytest.mark.parametrize("has_mouse", [False, True])
+async def test_first_screen_says_what_corotui_is_for_and_leads_to_a_running_cluster(tmp_path, monkeypatch, has_mouse):
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+    async with cluster_list(tmp_path, (80, 24)) as ui:
+        await ui.settle()
+        assert "Take the tour" in ui.text
+        if has_mouse:
+            await ui.click("Corosync cluster")
+            assert len(ui.app.screen_stack) == 1
+            await ui.click("Adopt a running cluster")
+        else:
+            await ui.press("down", "enter")
+        assert "through any of its nodes" in ui.text
+
+
 @pytest.mark.parametrize("size", [(80, 24), (160, 16)], ids=["below", "beside"])
 async def test_details_show_the_ring_of_the_selected_cluster(here: Path, size: tuple[int, int]) -> None:
     async with cluster_list(here, size) as ui:

@@ -22,7 +22,7 @@ from corotui.console.render.findings import alike_findings, find_selected
 from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, StyleName, faint, mark, plain_text
 from corotui.console.session import UNSAVED_REASON, Session
 from corotui.console.terminal.app import ConsolePart
-from corotui.console.widgets import RowList, StatusLine
+from corotui.console.widgets import RowList
 from corotui.errors import UsageError
 from corotui.workflow.next_action import NextAction, NextActionKind, main_action, run_action
 from corotui.workflow.state import Step, WorkflowState
@@ -60,10 +60,6 @@ class StepPane(ConsolePart, Vertical):
         super().__init__()
         self.console = console
         self.workflow = console.workflow
-        self.action_line = StatusLine()
-        """In a setup step, the first line, which says what Enter does."""
-        self.action_line.display = self.step in SETUP_STEPS and not self.button_keys
-        self.action_line.styles.height = 2
         self.row_list = RowList()
         """The pane's main list."""
         self.panel = Panel()
@@ -87,7 +83,7 @@ class StepPane(ConsolePart, Vertical):
 
     def panel_parts(self) -> Sequence[Widget]:
         """Return the widgets in the main panel, from top to bottom."""
-        return self.action_line, self.row_list
+        return (self.row_list,)
 
     @property
     def focus_order(self) -> Sequence[Widget]:
@@ -219,7 +215,6 @@ class StepPane(ConsolePart, Vertical):
         if self.display and self.last_size:  # the size is unknown before the first layout
             context = self.context_for(self.inner_size.width + BORDERS)
             self.panel.show_title(self.render_title(self.title(), context))
-            self.action_line.show(self._render_action(context))
             self.row_list.set_rows(self.render_rows(self.state, context))
             self._show_buttons()
             self._details_panel.display = self.is_split
@@ -232,7 +227,9 @@ class StepPane(ConsolePart, Vertical):
         """The row keeps its line without buttons, so that the text below it never jumps."""
         if not self.button_keys:
             return
-        bound = {key.key: key for key in (*self.key_bindings(self.state), self.enter_key())}
+        bound = {key.key: key for key in self.key_bindings(self.state)}
+        if not self.is_typing:
+            bound["enter"] = self.enter_key()
         by_label: dict[str, KeyBinding] = {}
         for name in self.button_keys:
             key = bound.get(name)
@@ -258,18 +255,6 @@ class StepPane(ConsolePart, Vertical):
             wait = format_wait(state.busy_since, next(iter(limits.values()), None), context.now)
             right = StyledLine(mark("busy"), state.busy, (f"  {wait}" if wait else "", "context"))
         return StyledLine((title, tone or "strong"), "  " if right.width else "", right).truncate(context.width - 2)
-
-    def _render_action(self, context: RenderContext) -> StyledLine:
-        """Return the line with the main action. It is empty while Enter would do nothing."""
-        if not self.action_line.display or self.is_typing or self.state.busy:
-            return StyledLine()
-        key = self.enter_key()
-        if key.disabled_reason or not key.label:
-            return StyledLine()
-        line = StyledLine(" ", ("Next step: ", "accent"), (f"press Enter to {key.label}.", "strong"))
-        if line.width > context.width:
-            line = StyledLine(" ", ("Enter: ", "accent"), (key.label, "strong"))
-        return line.truncate(context.width)
 
     def text_to_copy(self) -> tuple[str, str]:
         """Return the text that `y` copies, and a short description of it."""

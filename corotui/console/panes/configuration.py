@@ -107,6 +107,7 @@ class ConfigurationPane(StepPane):
     """Shows the editor. The effective settings and diagnostics are beside it, or above and below it."""
 
     step = Step.CONFIGURATION
+    button_keys = ("enter", "escape", "e", "f", "f7", "ctrl+s")
 
     def __init__(self, console: Session) -> None:
         super().__init__(console)
@@ -128,7 +129,7 @@ class ConfigurationPane(StepPane):
         self.row_list.is_ranked = True
 
     def panel_parts(self) -> Sequence[Widget]:
-        return self.action_line, self._brief_effects, self._body, self._search_line
+        return self._brief_effects, self._body, self._search_line
 
     def on_mount(self) -> None:
         self._load_file()
@@ -244,7 +245,6 @@ class ConfigurationPane(StepPane):
             widget.display = bool(rows)
             widget.styles.height = len(rows)
             widget.set_rows(rows)
-        self.action_line.styles.height = 2 if self._is_wide else 1
         return len(above)
 
     def _fit_notes(self, taken: int) -> None:

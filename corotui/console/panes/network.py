@@ -45,6 +45,7 @@ class NetworkPane(StepPane):
     """Chooses the links and tests them with UDP. Enter generates the configuration from them."""
 
     step = Step.NETWORK
+    button_keys = ("enter", "space", "p", "a")
     _shows_names = False
     _blocker: object = None
     _probed: object = None

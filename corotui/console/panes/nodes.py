@@ -41,7 +41,7 @@ def render_nodes(state: WorkflowState, context: RenderContext) -> list[Row]:
     """Return a selectable list item for each node."""
     nodes = state.cluster.nodes
     if not nodes:
-        text = "Press Enter to add nodes. A cluster needs at least two nodes, and three are recommended."
+        text = "A cluster needs at least two nodes, and three are recommended."
         return [*context.text("No nodes yet."), *context.note(text)]
     rows = _render_blockers(state, context)
     if state.without:
@@ -152,6 +152,7 @@ class NodesPane(StepPane):
     """Adds, changes and removes nodes. Enter connects to them."""
 
     step = Step.NODES
+    button_keys = ("enter", "a", "e", "r")
     _failed: tuple[str, ...] = ()
     _typed: Mapping[str, str] | None = None
     """The form's values for the nodes that were last proposed."""
@@ -188,7 +189,7 @@ class NodesPane(StepPane):
         dead = "remove a node that is permanently down; shows the plan first"
         without = "continue without the selected node, or include all nodes again"
         return (
-            KeyBinding("a", "add node", self._add_node, disabled_reason=reason),
+            KeyBinding("a", "add nodes", self._add_node, disabled_reason=reason),
             self.discover_key("" if state.nodes else no_node),
             key("e", "edit", self._change_node, "edit the ssh settings of the selected node"),
             key("x", "remove", self._remove_node, remove),

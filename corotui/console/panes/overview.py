@@ -73,8 +73,8 @@ class OverviewPane(ClusterPane):
         """The logs and the node of the card's problem."""
         for widget in (self._services, self._bottom):
             widget.display = False
-        self.row_list.opens_on_double_click = True
-        self.events.opens_on_double_click = True
+        self.row_list.clicks_to_open = 2
+        self.events.clicks_to_open = 2
         self.events.is_ranked = True
 
     def compose(self) -> ComposeResult:

@@ -35,6 +35,7 @@ class PrerequisitesPane(StepPane):
     """Shows each check for each node. Enter fixes the errors on all nodes, and `f` the selected problem."""
 
     step = Step.PREREQUISITES
+    button_keys = ("enter", "f", "v", "r")
     _shows_notes = False
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:

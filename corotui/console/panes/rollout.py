@@ -284,6 +284,7 @@ class RolloutPane(StepPane):
     """Shows the plan. Enter runs it after a confirmation, and Esc stops it at the next safe point."""
 
     step = Step.ROLLOUT
+    button_keys = ("enter", "escape", "v", "r")
 
     def activate(self) -> None:
         self.console.plan_if_needed()

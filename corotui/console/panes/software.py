@@ -30,6 +30,7 @@ class SoftwarePane(StepPane):
     """The pane of the Software step. Enter removes whatever prevents the installation, and then installs."""
 
     step = Step.SOFTWARE
+    button_keys = ("enter", "space", "c", "P")
 
     def __init__(self, console: Session) -> None:
         super().__init__(console)
@@ -38,7 +39,7 @@ class SoftwarePane(StepPane):
         self._draft = ""  # the location of an archive whose checksum is not confirmed yet
 
     def panel_parts(self) -> Sequence[Widget]:
-        return self._stages, self.action_line, self.row_list
+        return self._stages, self.row_list
 
     # Rendering
 

@@ -7,11 +7,13 @@ from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_clock, format_count
 from corotui.console.render.labelled import LabelledText, render_entries
 from corotui.console.render.layout import (
+    BLANK_ROW,
     EMPTY_LINE,
     RenderContext,
     Row,
     StyledLine,
     faint,
+    item,
     mark,
     sections,
     spread,
@@ -27,20 +29,28 @@ _MIN_STATE = 24  # cells below which the time gives way to the state
 _MIN_PATH = 12  # minimum width of a useful path, in cells
 _GAP = 2  # cells between two columns
 _OLD_AFTER = 60.0  # seconds after which a status is shown with its age; polling many clusters takes half as long
+_PURPOSE = "Set up a Corosync cluster, change it safely, and find out why it fails."
+_EMBLEM = ("●━━━━━━━●━━━━━━━●", "╰━━━━━━━┷━━━━━━━╯")
 _FIRST_STEPS = {
-    "t": "Take the tour: set up, break and repair a practice cluster.",
-    "p": "Start a practice cluster with three real nodes on this machine.",
-    "n": "Create a cluster directory for machines that you can reach over ssh.",
-    "a": "Adopt a running cluster by reading its configuration from one node.",
+    "n": ("Create a cluster", "From machines that you can reach over ssh. They need only sshd."),
+    "a": ("Adopt a running cluster", "Reads it through one of its nodes, and changes nothing."),
+    "p": ("Practice", "Starts three real nodes on this machine."),
+    "t": ("Take the tour", "Set up, break and repair a practice cluster, step by step."),
 }
 
 _Cells = tuple[StyledLine, ...]
 
 
 def _render_first_steps(context: RenderContext) -> list[Row]:
-    text = "No clusters yet. Each cluster has a directory with a cluster.toml. The nodes need only sshd."
-    steps = (context.text(what, first=StyledLine("  ", (key, "key"), "  ")) for key, what in _FIRST_STEPS.items())
-    return sections(context.note(text), [row for step in steps for row in step])
+    """Return what corotui is for, and an item for each way to begin. Its subject is its default key."""
+    margin = " " * max(0, (context.width - len(_EMBLEM[0])) // 2)
+    emblem = [Row(StyledLine(margin, (line, "accent"))) for line in _EMBLEM]
+    steps = []
+    for key, (title, about) in _FIRST_STEPS.items():
+        first = StyledLine(" ", (context.key(key), "key"), "  ")
+        rows = context.text(title, first=first, style="strong") + context.note(about, first=" " * first.width)
+        steps.append(item(key, rows))
+    return sections([BLANK_ROW, *emblem], context.text(_PURPOSE, first=" "), *steps)
 
 
 def cluster_names(directories: Sequence[Path], seen: Mapping[Path, ClusterOverview]) -> dict[Path, str]:
