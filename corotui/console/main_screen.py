@@ -38,7 +38,6 @@ from corotui.console.reboot import stop_reboot
 from corotui.console.render.header import render_header
 from corotui.console.render.layout import RenderContext, Row, StyledLine, mark, plain_text
 from corotui.console.render.progress import describe_wait
-from corotui.console.search import Entry
 from corotui.console.session import READONLY_REASON, UNSAVED_REASON, Session
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.themes import THEME_NAMES, remember_theme
@@ -48,6 +47,7 @@ from corotui.workflow.state import FAILOVER_VIEW, Step, StepState, WorkflowState
 lazy from corotui.console.dialogs.action_menu import ActionMenu
 lazy from corotui.console.dialogs.help import HelpDialog
 lazy from corotui.console.dialogs.palette import PaletteDialog
+lazy from corotui.console.dialogs.picking import ChoiceDialog
 
 STEP_LIST_MIN_WIDTH = 70  # cells below which the step list is hidden
 STEP_LIST_MIN_WIDTH_WITH_TEXT = 140  # the same beside a `TextPane`
@@ -308,8 +308,12 @@ class MainScreen(ConsolePart, Screen[None]):
 
     def choose_theme(self) -> None:
         """Open the list of themes."""
-        entries = [Entry(name, "", partial(self.use_theme, name)) for name in THEME_NAMES]
-        self.console.open_dialog(PaletteDialog(entries, "a theme", heading="Theme"))
+
+        def use(name: str | None) -> None:
+            if name is not None:
+                self.use_theme(name)
+
+        self.console.open_dialog(ChoiceDialog("Theme", THEME_NAMES, self.style_context.palette.theme.name), use)
 
     def _redraw(self) -> None:
         self.console_app.redraw()

@@ -204,6 +204,7 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
         self._all_rows: Sequence[Row] = ()
         self._items: Sequence[RowItem] = ()
         self._cursor_index = 0
+        self._is_scrolled_back = False  # from the end; the view then does not follow the cursor
         self.filter_text = ""
         """The text by which the list is filtered, or "" if there is no filter. A leading "!" inverts the match."""
         self.rows: Sequence[Row] = ()
@@ -233,6 +234,8 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
         """
         before = (self.rows, self.selected)
         was_in_view = bool(self._items) and self._cursor_in_view
+        if not rows:
+            self._is_scrolled_back = False
         follows = self.follows and (self._cursor_index >= len(self._items) - 1 or not self.has_focus)
         self._all_rows = rows
         self.rows = filter_rows(rows, self.filter_text)
@@ -248,7 +251,7 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
             self.refresh()
             if was_in_view and not self._cursor_in_view:
                 self._show_cursor()
-        if follows:
+        if follows and not self._is_scrolled_back:
             self.scroll_to(y=max(0, len(self.rows) - self.size.height), animate=False, force=True)
 
     @property
@@ -282,6 +285,13 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
 
     def watch_has_focus(self, _has_focus: bool) -> None:
         self.refresh()
+
+    def watch_scroll_y(self, old_value: float, new_value: float) -> None:
+        super().watch_scroll_y(old_value, new_value)
+        if new_value >= self.max_scroll_y:
+            self._is_scrolled_back = False
+        elif new_value < old_value and self.has_focus:
+            self._is_scrolled_back = True
 
     def on_resize(self) -> None:
         if self.has_focus and not self._cursor_in_view:  # another panel has taken its lines

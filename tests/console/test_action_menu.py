@@ -51,7 +51,7 @@ async def test_readonly_menu_lists_no_change_and_gives_the_reason_once() -> None
         assert ui.words.count(READONLY_REASON) == 1
 
 
-@pytest.mark.parametrize(("button", "shown"), [("Colors", "a theme"), ("Search", "a screen, command")])
+@pytest.mark.parametrize(("button", "shown"), [("Colors", "gruvbox"), ("Search", "a screen, command")])
 async def test_menu_leads_the_mouse_to_the_themes_and_the_search(button: str, shown: str) -> None:
     async with console(overviews.database()) as ui:
         await ui.click(". actions")

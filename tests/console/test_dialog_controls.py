@@ -18,7 +18,7 @@ async def test_click_on_a_palette_entry_runs_it() -> None:
 
 async def test_palette_handles_keys_that_are_typed_ahead_in_order() -> None:
     async with console(console_states.fresh()) as ui:
-        await ui.press_at_once("ctrl+p", *"theme", "down", "enter")
+        await ui.press_at_once("ctrl+p", *"theme", "down", "down", "enter")
         assert ui.app.style_context.palette.theme.name == "light"
 
 

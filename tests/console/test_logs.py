@@ -80,6 +80,22 @@ async def test_logs_of_a_healthy_node_have_only_its_lines_and_its_shell() -> Non
         await ui.until(lambda: "line of node2" in ui.words)
         assert "node3" not in ui.words
         assert "shell on node2" in ui.words
+        await ui.click("Corosync and Pacemaker")
+        assert "line of node3" in ui.words
+
+
+async def test_log_stays_where_the_wheel_has_scrolled_it_until_it_is_at_its_end_again() -> None:
+    async with console(overviews.database()) as ui:
+        ui.workflow.ring.log = [LoggedLine(NOW - 99 + n, "node1", f"line {n}.", "corosync") for n in range(90)]
+        await ui.press("o")
+        await ui.until(lambda: "line 89." in ui.words)
+        for row, is_shown in ((10, False), (999, True)):
+            ui.pane.row_list.scroll_to(y=row, animate=False)
+            await ui.settle()
+            ui.session.logged = [*ui.session.logged, LoggedLine(NOW + row, "node1", f"late {row}.", "corosync")]
+            ui.session.render_now()
+            await ui.settle()
+            assert (f"late {row}." in ui.words) == is_shown
 
 
 def test_finding_about_one_standby_leads_to_its_node() -> None:

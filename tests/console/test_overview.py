@@ -21,7 +21,10 @@ from corotui.diagnosis.doctor.guidance import Guidance
 from corotui.diagnosis.review.model import TrialStatus
 from corotui.directory.directory import Directory
 from corotui.monitor.changes.unfinished import UnfinishedChange
+from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.health import HealthKind
+from corotui.monitor.membership import merge_views
+from corotui.monitor.model import NodeView
 from corotui.monitor.overview.grid import GridCell, InstanceState
 from corotui.monitor.overview.model import make_overview
 from corotui.monitor.pacemaker_checks.findings import with_pacemaker
@@ -301,6 +304,15 @@ async def test_card_has_a_button_that_ends_a_standby_or_the_maintenance(state, b
     async with console(state) as ui:
         await ui.click(button)
         assert ("plan_action", request_) in ui.workflow.calls
+
+
+async def test_card_has_a_button_that_starts_a_stopped_node() -> None:
+    state = console_states.ring()
+    *others, last = state.ring.nodes
+    views = [replace(view, members=("node1", "node2")) for view in others]
+    views.append(NodeView(last.name, True, NOW, running=False))
+    async with console(replace(state, ring=merge_views(views, ExpectedRing(state.node_names)))) as ui:
+        assert "t Start nodes" in ui.words
 
 
 async def test_card_names_the_running_change_and_counts_its_steps() -> None:

@@ -157,6 +157,7 @@ async def test_merged_log_is_sorted_explained_and_filtered() -> None:
     async with ring_screen(console_states.ring(), (100, 30)) as ui:
         ui.workflow.log = LOG
         await ui.press("o")
+        await ui.click("Corosync and Pacemaker")
         await ui.until(lambda: "Members[2]" in ui.words)
         order = [line for line in ui.lines if "corosync" in line and "node" in line]
         assert all(line.index("corosync") > line.index("node") + len("node1 A") for line in order), "the source is last"

@@ -43,9 +43,16 @@ class Lines(StrEnum):
     NEW = "new"
     ALL = "all"
     CLUSTER = "cluster"
+    NODE = "own"
+    """The cluster's lines of a healthy node. A fault is best read from all sides."""
 
 
-_TAB_LABELS = {Lines.NEW: "New lines", Lines.ALL: "All lines", Lines.CLUSTER: "Corosync and Pacemaker"}
+_TAB_LABELS = {
+    Lines.NEW: "New lines",
+    Lines.ALL: "All lines",
+    Lines.CLUSTER: "Corosync and Pacemaker",
+    Lines.NODE: "This node only",
+}
 
 
 class _LinesTab(Tab):
@@ -140,7 +147,8 @@ class LogsPane(ClusterPane):
         self._focus = replace(self.console.log_focus or LogFocus("the cluster"), is_narrow=False)
         self._excerpts = {}
         self.row_list.set_filter("")
-        self._show(Lines.CLUSTER if self._is_calm else Lines.NEW, self._focus.at)
+        first = self._choices[-1] if self._is_calm else Lines.NEW
+        self._show(first, self._focus.at)
 
     @property
     def _is_calm(self) -> bool:
@@ -148,9 +156,9 @@ class LogsPane(ClusterPane):
         return self._focus.at is None and not self._focus.resources
 
     @property
-    def _only_nodes(self) -> Sequence[str]:
-        """The nodes whose cluster lines are shown, or none for all. A fault is best read from all sides."""
-        return self._focus.nodes if self._is_calm else ()
+    def _choices(self) -> list[Lines]:
+        is_one_node = self._is_calm and len(self._focus.nodes) == 1
+        return [lines for lines in Lines if lines is not Lines.NODE or is_one_node]
 
     def _show(self, lines: Lines, at: float | None) -> None:
         self._lines = lines
@@ -158,7 +166,7 @@ class LogsPane(ClusterPane):
         self.row_list.set_rows([])
         self.row_list.follows = at is None  # without a moment, the latest line matters
         self.console.background.cancel_watch(_WATCH)
-        if lines is Lines.CLUSTER:
+        if lines in (Lines.CLUSTER, Lines.NODE):
             follow_cluster_log(self.console)
         else:
             self.console.background.start_watch(_WATCH, self._follow_new if lines is Lines.NEW else self._follow_all)
@@ -169,10 +177,10 @@ class LogsPane(ClusterPane):
     def summary(self, state: WorkflowState) -> str:
         excerpt = self._excerpts.get(self._lines)
         if excerpt is None:
-            return "" if self._lines is Lines.CLUSTER and self._only_nodes else "all nodes"
+            return "" if self._lines is Lines.NODE else "all nodes"
         count = f"{excerpt.total:,}" if self._lines is Lines.ALL else f"{len(excerpt.lines)} of {excerpt.total:,}"
         until = "now" if self._is_following else format_clock(excerpt.period.until)
-        nodes = " of all nodes" if self._only_nodes else ""
+        nodes = " of all nodes" if Lines.NODE in self._choices else ""
         return f"{count} lines{nodes}, {format_clock(excerpt.period.since)} to {until}"
 
     @property
@@ -180,9 +188,10 @@ class LogsPane(ClusterPane):
         return self._focus.is_current(self.style_context.now())
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
-        if self._lines is Lines.CLUSTER:
-            nodes = self._only_nodes
-            lines = [line for line in self.console.logged if not nodes or line.node in nodes]
+        if self._lines in (Lines.CLUSTER, Lines.NODE):
+            lines = self.console.logged
+            if self._lines is Lines.NODE:
+                lines = [line for line in lines if line.node in self._focus.nodes]
             rows = render_merged(lines, self._focus, context)
             return rows or context.note("The journal has no corosync messages yet.")
         excerpt = self._excerpts.get(self._lines)
@@ -206,6 +215,7 @@ class LogsPane(ClusterPane):
         super().update_content()
         if self._tabs.is_mounted:
             self._tabs.active = self._lines.value
+            self._tabs.query_one(f"#{Lines.NODE}").display = Lines.NODE in self._choices
         lines = [row.about for row in self.row_list.rows if isinstance(row.about, LoggedLine)]
         at = self._wanted_at
         if at is None or not lines:
@@ -250,7 +260,7 @@ class LogsPane(ClusterPane):
         return KeyBinding("enter", "explain", partial(show_line, self.console, selected), "show the whole line")
 
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
-        order = list(Lines)
+        order = self._choices
         following = order[(order.index(self._lines) + 1) % len(order)]
         about = "switch between the new lines, all lines, and those of corosync and Pacemaker"
         selected = self.selected

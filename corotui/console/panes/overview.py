@@ -33,6 +33,7 @@ from corotui.console.widgets import RowList
 from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.health import HealthState
 from corotui.monitor.model import Ring, RingEvent
+from corotui.monitor.overview.model import Overview
 from corotui.monitor.stability.text import recent_events
 from corotui.workflow.state import WorkflowState
 lazy from corotui.console.panes.details import render_subject
@@ -41,7 +42,7 @@ lazy from corotui.console.render.grid import FENCE_DEVICES, GridItem
 lazy from corotui.console.render.ring import LinkItem, render_events
 lazy from corotui.diagnosis.doctor.log_focus import FocusFinder
 lazy from corotui.diagnosis.log_context.focus import LogFocus
-lazy from corotui.monitor.overview.model import Overview
+lazy from corotui.monitor.overview.nodes import NodeCondition
 
 _MIN_BESIDE = 52  # cells that a wide screen keeps for the panel beside the ring
 _MIN_DETAILS = 8  # lines from which the details are shown beside the events
@@ -302,7 +303,7 @@ class OverviewPane(ClusterPane):
             if count := self.card.new_line_count:
                 first.append(replace(logs, label=format_count(count, "new log line")))
                 last = [shell]
-            last = [*ending_keys(self.console, self.selected), *last]  # never first: somebody may still be working
+            last = [*self._resuming_keys(), *last]  # never first: somebody may still be working
         elif step := next_step_key(self.console, self.style_context.now()):
             first = [step]
         if self.card.has_past or (self.card.has_problem and not self._has_present_trouble):
@@ -310,6 +311,14 @@ class OverviewPane(ClusterPane):
         chosen = self.style_context.keymap.global_keys.get(key_table(self.step), {})
         keys = (*self.with_own_keys(first), *with_own_keys(self._screen_keys(), chosen), *self.with_own_keys(last))
         return [key for key in keys if key.disabled_reason in ("", UNSAVED_REASON)]
+
+    def _resuming_keys(self) -> list[KeyBinding]:
+        """Return the keys that end what an operator may have done on purpose: a stop, a standby or a maintenance."""
+        keys = ending_keys(self.console, self.selected)
+        nodes = self.console.overview.nodes if self.console.overview else ()
+        if self._step is None and any(node.condition is NodeCondition.STOPPED for node in nodes):
+            keys += [replace(key, label="start nodes…") for key in self.corosync_keys(self.state, "") if key.key == "t"]
+        return keys
 
     @property
     def _has_present_trouble(self) -> bool:
