@@ -296,6 +296,8 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
     def on_resize(self) -> None:
         if self.has_focus and not self._cursor_in_view:  # another panel has taken its lines
             self._show_cursor()
+        elif self._items and self._cursor_index == 0 and self._items[0].end <= self.size.height:
+            self.show_from(0)  # the heading may have had to give way
 
     def action_move(self, offset: int) -> None:
         """Move the cursor by one item. Scroll instead if there are no items or the item is only partly visible."""

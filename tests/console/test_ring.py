@@ -29,7 +29,7 @@ from corotui.monitor.membership import merge_views
 from corotui.monitor.model import LinkView, LoggedLine, NodeView, Ring
 from corotui.monitor.ready import Need
 from corotui.workflow.state import Step, WorkflowState
-from tests.support import console_states
+from tests.support import console_states, overviews
 from tests.support.open_console import Console, console
 from tests.support.ring_outputs import node_view
 from tests.support.stability import paused, with_past
@@ -151,6 +151,14 @@ LOG = (
     LoggedLine(NOW - 9, "node2", "[KNET  ] link: host: 3 link: 0 is down"),
     LoggedLine(NOW - 1, "node2", "[QUORUM] Members[2]: 1 2"),
 )
+
+
+async def test_matrix_gets_its_heading_back_when_there_is_room_again() -> None:
+    async with ring_screen(overviews.unstable(), (160, 48)) as ui:
+        await ui.pilot.resize_terminal(80, 24)  # the other panels are laid out later, and leave one line at first
+        await ui.settle()
+        await ui.pilot.pause(0.5)
+        assert "to →" in ui.words
 
 
 async def test_merged_log_is_sorted_explained_and_filtered() -> None:
