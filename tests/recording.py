@@ -78,7 +78,8 @@ def break_and_fix(recorder: Recorder) -> None:
     practice.inject("host-firewall", "node3", name=NAME)
     recorder.until(lambda text: "node3" in text.splitlines()[0])
     recorder.mark("fault")
-    recorder.until(lambda text: "The firewall" in text and "f fix" in text and "was fenced" in text)
+    recorder.wait(60)  # node3 is fenced, and boots
+    recorder.until(lambda text: "The firewall" in text and "f fix" in text and "is cut off" in text)
     while "f fix" in recorder.console.screen.text:
         recorder.mark("cause")
         recorder.press("f", lambda text: PROMPT in text)
