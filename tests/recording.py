@@ -85,7 +85,7 @@ def break_and_fix(recorder: Recorder) -> None:
         recorder.press("f", lambda text: PROMPT in text)
         recorder.mark("plan")
         recorder.press("y", lambda text: "applying" in text or "waiting for the fix" in text)
-        recorder.until(lambda text: "f fix" in text or ("◐" not in text and "node3" not in text.splitlines()[0]))
+        recorder.until(lambda text: "f fix" in text or "z Acknowledge" in text)
     recorder.mark("fixed")
 
 
