@@ -115,7 +115,8 @@ def test_adding_node_does_not_restart_members(quick: Path, practice: PracticeClu
 def test_failed_start_on_one_node_rolls_back_all_nodes(quick: Path, practice: PracticeCluster) -> None:
     with start_fails(practice, "node2"):
         before = fingerprint(practice)
-        done = corotui("apply", quick, "--yes", "--json")
+        assert corotui("apply", quick, "--yes").returncode == 4  # the drop-in of a new node is noticed first
+        done = corotui("apply", quick, "--yes", "--json", "--allow-finding", "corosync-service-altered")
         assert done.returncode == 1, done.stderr
         outcome = document(done)
         assert outcome["result"] == "undone"
