@@ -15,7 +15,7 @@ pytestmark = pytest.mark.nodes
 
 def adopt(ring: PracticeCluster, where: Path, *words: str) -> tuple[int, str]:
     key = next(ring.directory.glob("*_key"))
-    done = corotui("adopt", f"ec2-user@{ring.nodes[0].host}", where, "--sudo", "--key", key, *words, timeout=60)
+    done = corotui("adopt", where, f"ec2-user@{ring.nodes[0].host}", "--sudo", "--key", key, *words, timeout=60)
     assert "Traceback" not in done.stderr
     return done.returncode, done.stderr
 

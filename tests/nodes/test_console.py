@@ -222,6 +222,6 @@ def test_overview_shows_each_cause_without_a_key_and_f_fixes_it(practice_factory
             ui.wait_for(PROMPT, LONG)
             ui.answer("y")
             ui.wait_for("quorate, 3 of 3 members", LONG)
-            ui.wait_for("s stop node", LONG)  # this key is hidden while the fix runs
+            assert ui.read(lambda: "◐" not in "".join(ui.screen.lines[:3]), LONG), ui.screen.text  # the fix has ended
             assert "f Fix" not in ui.screen.text
     assert healthy(nodes.directory)["members"] == ["node1", "node2", "node3"]

@@ -116,7 +116,7 @@ def test_rollback_removes_authkey_directory_that_the_rollout_created(quick: Path
     with_keyfile(quick, "/etc/corosync/keys/db/authkey")
     with start_fails(nodes, "node2"):
         before = fingerprint(nodes)
-        done = corotui("apply", quick, "--yes")
+        done = corotui("apply", quick, "--yes", "--allow-finding", "corosync-service-altered")
         assert done.returncode == 1, done.stderr
         assert without_ringids(fingerprint(nodes)) == without_ringids(before)
         assert set(on_all(nodes, "ls -d /etc/corosync/keys 2>/dev/null || echo gone").values()) == {"gone"}

@@ -47,10 +47,7 @@ changed on the nodes. The other nodes are reached at their management addresses 
 needs no password. On a node, the host localhost imports the local cluster without SSH.
 
 The host keys of the other nodes are verified on first contact. With --accept-new-host-keys, corotui connects to them
-immediately and stores their keys.
-
-HOST may also come before DIR. If both arguments are plain names, the first is used as the host if it resolves. To avoid
-the ambiguity, write the directory as a path, such as ./db.""",
+immediately and stores their keys.""",
     examples={"corotui adopt ./db root@db1": "Import the cluster that db1 belongs to"},
 )
 def adopt(parser: Parser) -> None:
