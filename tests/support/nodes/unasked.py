@@ -10,7 +10,7 @@ from tests.support.terminal import Terminal
 CAUSES = {
     "host-firewall": "The firewall on node3 drops",
     "authkey-differs": "The authkey on node3 differs",
-    "daemon-stopped": "start corosync on node3",
+    "daemon-stopped": "Start corosync on node3",
 }
 """For each fault, words that only the diagnosis has."""
 _SYMPTOMS = ("node3 is lost", "node3 is cut off", "paths down", "stopped on node3")
