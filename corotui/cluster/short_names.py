@@ -43,7 +43,7 @@ def name_ranges(names: Iterable[str]) -> str:
 
 
 def in_name_order(names: Iterable[str]) -> list[str]:
-    """Return the names sorted as people count: db2 comes before db10."""
+    """Return the names sorted by their stem and their number, so that db2 comes before db10."""
     return sorted(names, key=lambda name: (_split_number(name)[0], len(name), name))
 
 

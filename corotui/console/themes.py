@@ -124,7 +124,7 @@ def _textual_palette(theme: Theme) -> Palette:
 
 
 def _nearest_of_256(color: Color) -> Color:
-    """Rich rounds each channel by itself, which turns the bluish gray of a background into teal."""
+    """Return the nearest color of the 256-color palette. Rich would round a bluish gray to teal."""
     candidates = [RichColor.from_ansi(number).get_truecolor() for number in range(16, 256)]
     return Color(*min(candidates, key=partial(dist, color.rgb)))
 

@@ -33,7 +33,6 @@ from corotui.console.widgets import RowList
 from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.health import HealthState
 from corotui.monitor.model import Ring, RingEvent
-from corotui.monitor.overview.model import Overview
 from corotui.monitor.stability.text import recent_events
 from corotui.workflow.state import WorkflowState
 lazy from corotui.console.panes.details import render_subject
@@ -42,6 +41,7 @@ lazy from corotui.console.render.grid import FENCE_DEVICES, GridItem
 lazy from corotui.console.render.ring import LinkItem, render_events
 lazy from corotui.diagnosis.doctor.log_focus import FocusFinder
 lazy from corotui.diagnosis.log_context.focus import LogFocus
+lazy from corotui.monitor.overview.model import Overview
 lazy from corotui.monitor.overview.nodes import NodeCondition
 
 _MIN_BESIDE = 52  # cells that a wide screen keeps for the panel beside the ring
@@ -303,7 +303,7 @@ class OverviewPane(ClusterPane):
             if count := self.card.new_line_count:
                 first.append(replace(logs, label=format_count(count, "new log line")))
                 last = [shell]
-            last = [*self._resuming_keys(), *last]  # never first: somebody may still be working
+            last = [*self._resuming_keys(), *last]  # not the main button, as the work may not be finished
         elif step := next_step_key(self.console, self.style_context.now()):
             first = [step]
         if self.card.has_past or (self.card.has_problem and not self._has_present_trouble):
