@@ -160,21 +160,31 @@ class KeyButtons(ButtonRow):
 
     def show_keys(self, keys: Sequence[KeyBinding], width: int) -> None:
         """Show as many of the keys as fit, with the first one as the main button."""
+        for index, button in enumerate(self.show_buttons(self.fitting(keys, width))):
+            button.set_class(index == 0, "main")
+
+    def fitting(self, keys: Sequence[KeyBinding], width: int) -> list[KeyBinding]:
+        """Return the first keys, as many as have room for their buttons."""
         fitting = []
         for key in keys:
-            shown_key = "" if key.shown_key == NO_KEY else display_key(key.shown_key, ascii=self.style_context.ascii)
-            width -= StyledLine(shown_key, key.label).width + self._MARGINS
+            width -= StyledLine(self._shown_key(key), key.label).width + self._MARGINS
             if width >= 0:
-                fitting.append((key, shown_key))
-        for key, shown_key in fitting[len(self._buttons) :] if self.is_mounted else ():
-            button = KeyButton(key.key, shown_key, key.label)
+                fitting.append(key)
+        return fitting
+
+    def _shown_key(self, key: KeyBinding) -> str:
+        return "" if key.shown_key == NO_KEY else display_key(key.shown_key, ascii=self.style_context.ascii)
+
+    def show_buttons(self, keys: Sequence[KeyBinding]) -> list[KeyButton]:
+        """Show a button for each key, and return these buttons. Widgets are used again, because mounting is slow."""
+        for key in keys[len(self._buttons) :] if self.is_mounted else ():
+            button = KeyButton(key.key, self._shown_key(key), key.label)
             button.can_focus = False
             self._buttons.append(button)
             self.mount(button)
         for index, button in enumerate(self._buttons):
-            button.display = index < len(fitting)
+            button.display = index < len(keys)
             if button.display:
-                key, shown_key = fitting[index]
-                button.key = key.key
-                button.show(shown_key, key.label)
-                button.set_class(index == 0, "main")
+                button.key = keys[index].key
+                button.show(self._shown_key(keys[index]), keys[index].label)
+        return self._buttons[: len(keys)]

@@ -1,4 +1,4 @@
-"""The main screen: header, navigation, step list, current pane, log and footer.
+"""The main screen: header, navigation, current pane, log and footer. A page of the wizard also gets its frame.
 
 A key goes to the pane first, and then to the global bindings.
 """
@@ -11,7 +11,7 @@ from typing import ClassVar, Protocol, runtime_checkable
 from textual import events
 from textual.app import ComposeResult
 from textual.binding import Binding, BindingType
-from textual.containers import Horizontal, Vertical
+from textual.containers import Vertical
 from textual.screen import Screen
 
 from corotui.cluster.phrasing import format_clock, format_node_names
@@ -36,21 +36,22 @@ from corotui.console.notice import Notice
 from corotui.console.panes.base import StepPane
 from corotui.console.reboot import stop_reboot
 from corotui.console.render.header import render_header
-from corotui.console.render.layout import RenderContext, Row, StyledLine, mark, plain_text
+from corotui.console.render.layout import RenderContext, StyledLine, plain_text
 from corotui.console.render.progress import describe_wait
 from corotui.console.session import READONLY_REASON, UNSAVED_REASON, Session
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.themes import THEME_NAMES, remember_theme
 from corotui.console.toast import Toaster
 from corotui.console.widgets import CommandInput, HeaderBar, KeyHints, MessageBar, RowList, TabLine
-from corotui.workflow.state import FAILOVER_VIEW, Step, StepState, WorkflowState
+from corotui.console.wizard.frame import WizardFrame
+from corotui.console.wizard.head import DONE_KEY
+from corotui.console.wizard.page import WizardPage
+from corotui.workflow.state import FAILOVER_VIEW, Step, WorkflowState
 lazy from corotui.console.dialogs.action_menu import ActionMenu
 lazy from corotui.console.dialogs.help import HelpDialog
 lazy from corotui.console.dialogs.palette import PaletteDialog
 lazy from corotui.console.dialogs.picking import ChoiceDialog
 
-STEP_LIST_MIN_WIDTH = 70  # cells below which the step list is hidden
-STEP_LIST_MIN_WIDTH_WITH_TEXT = 140  # the same beside a `TextPane`
 _OLD_ERROR = 60.0  # seconds
 _TOAST_MIN_HEIGHT = 20  # lines below which a notification could reach the problem card
 LOG_MIN_HEIGHT = 14  # lines below which the log and the tabs are hidden
@@ -58,7 +59,7 @@ LOG_MIN_HEIGHT = 14  # lines below which the log and the tabs are hidden
 
 @runtime_checkable
 class TextPane(Protocol):
-    """A pane that shows a file. It needs the width of the step list, and `/` searches its text."""
+    """A pane that shows a file. `/` searches its text."""
 
     def start_search(self) -> None:
         """Prompt for the text to find."""
@@ -68,19 +69,6 @@ class TextPane(Protocol):
 
     def clear_search(self) -> bool:
         """Remove the highlights. Return False if there were none."""
-
-
-def render_step_list(state: WorkflowState) -> list[Row]:
-    """Return a row for each setup step, for the step list of the main screen."""
-    rows = []
-    for status in state.steps:
-        if status.step not in state.setup_steps:
-            continue
-        is_current = status.step is state.step
-        is_calm = status.state in (StepState.TODO, StepState.DONE, StepState.STALE)
-        first = mark("running" if is_current and is_calm else status.state)
-        rows.append(Row(StyledLine(first, (status.step.title(), "strong" if is_current else ""))))
-    return rows
 
 
 def _is_end_of_reboot(state: WorkflowState) -> bool:
@@ -109,7 +97,8 @@ class MainScreen(ConsolePart, Screen[None]):
         self.log_pane = LogPane()
         """The log under the pane."""
         self._header = HeaderBar()
-        self._step_list = RowList(focusable=False, id="steps")
+        self._wizard = WizardFrame(console, self._click_button)
+        self._has_left_wizard = False  # until then, the other screens have nothing to show, and the tabs are hidden
         self._deviations = MessageBar()
         self._wait = MessageBar()
         self.message_bar = MessageBar()
@@ -119,6 +108,7 @@ class MainScreen(ConsolePart, Screen[None]):
         self._toast = Toaster(self)
         self._keymap_notice = MessageBar()  # separate, so that messages from background work cannot replace it
         self._log_panel = Panel(self.log_pane, id="log")
+        self._page = Vertical(id="page")
         self._tabs = TabLine()
         self.footer = KeyHints()
         """The last line, with the keys."""
@@ -176,25 +166,26 @@ class MainScreen(ConsolePart, Screen[None]):
             "ctrl+s": console.save_log,
             "ctrl+c": console.request_quit,
             **{STEP_KEYS[step]: partial(console.go_to_step, step) for step in SETUP_STEPS},
+            DONE_KEY: console.show_done,
         }
         """The actions of keys that the current pane does not handle."""
 
     def compose(self) -> ComposeResult:
         yield self._header
         yield self._tabs
-        with Horizontal(id="middle"):
-            yield self._step_list
-            with Vertical(id="page"):
-                yield self.pane
-                yield self.message_bar
-                yield self._keymap_notice
-                yield self._deviations
-                yield self._wait
-                yield self._log_panel
+        with Vertical(id="middle"), self._page:
+            yield self.pane
+            yield self.message_bar
+            yield self._keymap_notice
+            yield self._deviations
+            yield self._wait
+            yield self._log_panel
         yield self.footer
         yield self._command_input
 
-    def on_mount(self) -> None:
+    async def on_mount(self) -> None:
+        if isinstance(self.pane, WizardPage):
+            await self._wizard.mount_in(self._page)
         self._apply_breakpoints()  # before the first frame, so that its layout is final
         self.pane.take_focus()
         self.console.start()
@@ -228,6 +219,8 @@ class MainScreen(ConsolePart, Screen[None]):
             with self.app.batch_update():  # otherwise a frame could show neither pane
                 previous.display = False
                 pane.display = True
+                if isinstance(pane, WizardPage):
+                    await self._wizard.mount_in(self._page)
                 self._apply_breakpoints()
                 if not pane.is_attached:
                     await self.mount(pane, before=self.message_bar)
@@ -358,11 +351,13 @@ class MainScreen(ConsolePart, Screen[None]):
         self.render_all()
 
     def _apply_breakpoints(self) -> None:
-        """Hide the step list if the screen is narrow. Hide the log and the tabs if the screen is short."""
-        width, height = self.app.size
-        needed = STEP_LIST_MIN_WIDTH_WITH_TEXT if isinstance(self.pane, TextPane) else STEP_LIST_MIN_WIDTH
-        self._step_list.display = width >= needed and not self.pane.needs_full_width
-        self._tabs.display = height >= LOG_MIN_HEIGHT
+        """Show the frame of the wizard or the tabs. Hide the log and the tabs if the screen is short."""
+        height = self.app.size.height
+        is_wizard = isinstance(self.pane, WizardPage)
+        self._has_left_wizard |= not is_wizard
+        self._tabs.display = height >= LOG_MIN_HEIGHT and self._has_left_wizard
+        self._page.set_class(is_wizard, "wizard")
+        self._wizard.fit(is_shown=is_wizard, is_below_tabs=self._has_left_wizard)
         self._log_panel.set_class(height < LOG_MIN_HEIGHT or not self.log_pane.is_open, "closed")
         self._log_panel.show_title("Commands")
         self.log_pane.display = height >= LOG_MIN_HEIGHT or self.log_pane.is_enlarged
@@ -388,7 +383,6 @@ class MainScreen(ConsolePart, Screen[None]):
         has_fencing = Step.FENCING in state.setup_steps
         tabs = render_tabs(self._tab_pane, chosen, context.width, ascii=style_context.ascii, has_fencing=has_fencing)
         self._tabs.show_tabs(tabs)
-        self._step_list.set_rows(render_step_list(state))
         self._render_change(state)
         if any(bar.text for bar in (self.message_bar, self._deviations, self._wait)):
             self._move_toast_to_bar()
@@ -396,7 +390,7 @@ class MainScreen(ConsolePart, Screen[None]):
             self.message_bar.message = self._notice.current_text(state.ring, context.now)
         self.pane.update_content()
         self._header.show(self._render_header(context))
-        has_own_log = self.pane.row_list.follows and self._extra_pane != "logs"
+        has_own_log = (self.pane.row_list.follows or self.pane.filtered_list.follows) and self._extra_pane != "logs"
         self.log_pane.update_entries(console.activity_log, len(state.cluster.nodes), with_output=not has_own_log)
         self.update_key_hints()
         if self._menu is not None and self._menu.is_mounted:
@@ -439,12 +433,19 @@ class MainScreen(ConsolePart, Screen[None]):
         return bool(self._error[0]) and self.style_context.now() - self._error[1] >= _OLD_ERROR
 
     def update_key_hints(self) -> None:
-        """Update the footer for the current pane and selection."""
+        """Update the footer and the wizard's frame for the current pane and selection."""
+        pane = self.pane
+        keys = self._available_keys()
         wanted = ["full_stop", "question_mark"]
         if self.message_bar.failure and not self.log_pane.is_open:
             wanted.append("l")  # the log has the command that failed
+        if isinstance(pane, WizardPage):
+            buttons = self._wizard.show(pane, self._pane_keys(), self._back_key)
+            if not self.log_pane.has_focus:
+                keys = [key for key in keys if key.key not in buttons]
+            wanted += ["tab", "q"] if len(pane.focus_order) > 1 else ["q"]
         always_shown = [key for key in self.global_keys if key.key in wanted]
-        self.footer.set_keys(self._available_keys(), () if self.pane.is_typing else always_shown)
+        self.footer.set_keys(keys, () if pane.is_typing else always_shown)
 
     # Keys and mouse
 
@@ -500,9 +501,14 @@ class MainScreen(ConsolePart, Screen[None]):
         self._press(key, key)
 
     def action_click_tab(self, key: str) -> None:
-        """Go to the screen that was clicked in the navigation line."""
-        if not self.pane.is_typing:
-            self.global_actions[key]()
+        """Go to the screen or the step that was clicked. A form or the editor keeps its text."""
+        self.global_actions[key]()
+
+    def _click_button(self, key: str) -> None:
+        """Run the key of one of the wizard's buttons, wherever the focus is."""
+        self.show_message("")
+        if not self.pane.press(key) and key == "escape":
+            self._leave()
 
     def _press(self, pane_key: str, global_key: str) -> bool:
         """Run the pane's action for a key, or else its global action. Return False if the key is not bound."""
@@ -535,11 +541,7 @@ class MainScreen(ConsolePart, Screen[None]):
         return self.console.stoppable and (self._wanted == OVERVIEW or not self.console.state.running_reboot)
 
     def _go_back(self) -> None:
-        """Handle Esc: hide an old error, clear the filter, leave the log, or run the pane's own Esc action.
-
-        If none of these applies, stop the running operation, or go back: to the overview of a running cluster, or to
-        the previous step of a new one.
-        """
+        """Handle Esc: hide an old error, clear the filter, leave the log, run the pane's own action, or leave it."""
         console = self.console
         focused = self._focused_list
         if self._has_old_error and self.message_bar.failure and not console.stoppable:
@@ -552,18 +554,44 @@ class MainScreen(ConsolePart, Screen[None]):
         elif isinstance(self.pane, TextPane) and self.pane.clear_search():
             self.render_all()
         elif not self.pane.press("escape"):
-            if self._escape_stops and console.state.running_reboot:
-                stop_reboot(console)
-            elif self._escape_stops:
-                console.stop()
-            elif self._wanted == OVERVIEW:
-                console.show_message("This is the overview. Press q to quit.")
-            elif console.state.step is Step.RING or console.state.is_formed:
-                self.show_screen(OVERVIEW)
-            elif console.state.step is Step.NODES:
-                console.show_message("This is the first step. Press q to quit.")
-            else:
-                self._move(-1)
+            self._leave()
+
+    def _leave(self) -> None:
+        """Stop the running operation, or go back: to the previous step of a set-up, or else to the overview."""
+        console = self.console
+        if self._escape_stops and console.state.running_reboot:
+            stop_reboot(console)
+        elif self._escape_stops:
+            console.stop()
+        elif self._wanted == OVERVIEW:
+            console.show_message("This is the overview. Press q to quit.")
+        elif self._goes_back_to_overview:
+            self.show_screen(OVERVIEW)
+        elif console.state.step is Step.NODES:
+            console.show_message("This is the first step. Press q to quit.")
+        else:
+            self._move(-1)
+
+    @property
+    def _goes_back_to_overview(self) -> bool:
+        state = self.console.state
+        if state.step is Step.RING:
+            return True
+        is_adding = bool(state.new_nodes) and state.step is not Step.NODES
+        return state.is_formed and not is_adding
+
+    @property
+    def _back_key(self) -> KeyBinding | None:
+        """The binding of the wizard's Back button, named after what `_leave` will do."""
+        if self._escape_stops:
+            label = "stop"
+        elif self._goes_back_to_overview:
+            label = "overview"
+        elif self.console.state.step is Step.NODES:
+            return None
+        else:
+            label = "back"
+        return with_own_keys([KeyBinding("escape", label, self._leave)], self._chosen_global_keys)[0]
 
     def action_switch_focus(self, direction: int = 1) -> None:
         """Move the focus to the next (1) or the previous (-1) panel of the pane. The log comes after the last."""
@@ -622,10 +650,3 @@ class MainScreen(ConsolePart, Screen[None]):
 
     def on_mouse_down(self) -> None:
         self.console.held_key = None
-
-    def on_click(self, event: events.Click) -> None:
-        if event.widget is self._step_list:
-            row = event.screen_y - self._step_list.content_region.y + self._step_list.scroll_offset.y
-            steps = self.console.state.setup_steps
-            if 0 <= row < len(steps):
-                self.console.go_to_step(steps[row])

@@ -8,7 +8,7 @@ from corotui.console.keys import NO_KEY, display_key
 from corotui.console.render.layout import StyledLine
 from corotui.workflow.state import FAILOVER_VIEW, Step, WorkflowState
 
-ExtraPane = Literal["ring", "doctor", "incidents", "review", "details", "failover", "logs"]
+ExtraPane = Literal["ring", "doctor", "incidents", "review", "details", "failover", "logs", "done"]
 """The panes that are shown in place of the workflow's current step."""
 OVERVIEW = "overview"
 """The pane of the workflow's last step, in which the cluster is running."""
@@ -63,7 +63,7 @@ def screen_order(state: WorkflowState) -> tuple[str, ...]:
 
 def screen_of(pane: str) -> str:
     """Return the entry of `screen_order` to which a pane belongs."""
-    return {"details": OVERVIEW, FAILOVER_VIEW: "review"}.get(pane, pane)
+    return {"details": OVERVIEW, "done": OVERVIEW, FAILOVER_VIEW: "review"}.get(pane, pane)
 
 
 def render_tabs(
@@ -73,7 +73,7 @@ def render_tabs(
 
     `chosen` has the operator's keys. A narrow line shows no keys.
     """
-    current = SETUP if pane in SETUP_STEPS and pane != Step.FENCING else screen_of(pane)
+    current = SETUP if pane in (*SETUP_STEPS, "done") and pane != Step.FENCING else screen_of(pane)
     parts: list[tuple[str, StyledLine]] = []
     tabs = [tab for tab in TABS if has_fencing or tab.name != Step.FENCING]
     for has_keys in (True, False):

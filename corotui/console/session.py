@@ -552,6 +552,11 @@ class Session:
         self.workflow.go_to(step)
         self._view.show_extra_pane(None)
 
+    def show_done(self) -> None:
+        """Show the last page of the set-up."""
+        self.workflow.go_to(Step.RING)
+        self._view.show_extra_pane("done")
+
     def add_node(self) -> None:
         """Open the form for a new node, in the step that shows its checks."""
         self._view.press_in(Step.NODES, "a")

@@ -12,7 +12,6 @@ from corotui.conf.document import parse
 from corotui.console.activity_log import ActivityLog, render_entry_text, render_log
 from corotui.console.app import print_event
 from corotui.console.background import BackgroundTasks
-from corotui.console.main_screen import render_step_list
 from corotui.console.panes import configuration, doctor, nodes, prerequisites, rollout
 from corotui.console.render import network, software
 from corotui.console.render.details import render_node_details
@@ -54,7 +53,6 @@ def rows_of(state: WorkflowState) -> list[Row]:
         *(render_ring(state.ring, (), context) if state.ring else ()),
         *render_events(state.ring_events, context),
         *doctor.render_doctor(state, context),
-        *render_step_list(state),
         Row(render_header(state, context)),
     ]
     if state.ring is not None:

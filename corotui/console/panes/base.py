@@ -17,7 +17,6 @@ from corotui.console.controls import BORDERS, DetailsPanel, KeyButtons, Panel
 from corotui.console.gate import Prepare, confirm_plan, plan_and_confirm
 from corotui.console.keymap.actions import key_table
 from corotui.console.keys import KeyBinding, do_nothing, with_own_keys
-from corotui.console.navigation import SETUP_STEPS
 from corotui.console.render.findings import alike_findings, find_selected
 from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, StyleName, faint, mark, plain_text
 from corotui.console.session import UNSAVED_REASON, Session
@@ -30,7 +29,6 @@ from corotui.workflow.step_status import link_warnings, open_step_before, step_s
 lazy from corotui.engine.approve.approval import ChangePlan
 lazy from corotui.engine.approve.plan_text import PlanText
 
-_NARROW_WIDTH = 70  # cells of the screen below which the title shows the number of the step
 _ROOMY = 26  # lines of the pane from which an empty line follows the buttons
 
 
@@ -47,8 +45,6 @@ class StepPane(ConsolePart, Vertical):
     """The title of the pane and of its help topic. If empty, the name of the step is used."""
     has_details: ClassVar[bool] = False
     """True if a wide screen shows details beside the rows. See `render_details`."""
-    needs_full_width: ClassVar[bool] = False
-    """True if the pane hides the list of steps."""
     button_keys: ClassVar[Sequence[str]] = ()
     """The default keys that the panel shows as buttons in its first line, the main one first."""
     shows_commands = False
@@ -78,7 +74,7 @@ class StepPane(ConsolePart, Vertical):
             yield self._details_panel
 
     def parts_before_panel(self) -> Sequence[Widget]:
-        """Return the widgets to the left of the main panel. `side_width` must count them."""
+        """Return the widgets before the main panel. `side_width` must count those that are beside it."""
         return ()
 
     def panel_parts(self) -> Sequence[Widget]:
@@ -116,6 +112,11 @@ class StepPane(ConsolePart, Vertical):
     def selected(self) -> object:
         """The object that the selected row represents, such as a node or finding, or None if nothing is selected."""
         return self.row_list.selected
+
+    @property
+    def selected_finding(self) -> object:
+        """The key of the finding that `f` fixes, if one is selected."""
+        return self.selected
 
     @property
     def selection_name(self) -> str:
@@ -244,8 +245,6 @@ class StepPane(ConsolePart, Vertical):
     def render_title(self, title: str, context: RenderContext, tone: StyleName = "") -> StyledLine:
         """Return a title with the running operation, its elapsed time and its timeout, or else with the summary."""
         state = self.state
-        if self.app.size.width < _NARROW_WIDTH and not self.needs_full_width:
-            title = f"{SETUP_STEPS.index(self.step) + 1}/{len(state.setup_steps)} {title}"
         data_time = self.data_time(state)
         parts = (self.summary(state), f"as of {format_clock(data_time)}" if data_time else "")
         right = faint(", ".join(filter(None, parts)))
@@ -394,7 +393,7 @@ class StepPane(ConsolePart, Vertical):
 
     def fix_key(self, findings: Sequence[Finding]) -> KeyBinding:
         """Return the binding of `f`, which fixes the selected finding. In the setup, it does so on all nodes."""
-        finding = find_selected(findings, self.selected)
+        finding = find_selected(findings, self.selected_finding)
         reason = self.console.refusal()
         label = "fix"
         chosen = [] if finding is None else [finding]

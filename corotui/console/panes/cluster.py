@@ -21,7 +21,6 @@ class ClusterPane(StepPane):
     """A pane that shows the monitored cluster."""
 
     step = Step.RING
-    needs_full_width = True
 
     def activate(self) -> None:
         self.console.watch_ring()

@@ -27,7 +27,6 @@ from corotui.console.dialogs.base import Sheet
 from corotui.console.editor import EditedConf, Editor, to_text
 from corotui.console.external_editor import EditInterruptedError, edit_externally, recovery_files
 from corotui.console.keys import KeyBinding, display_key, do_nothing
-from corotui.console.panes.base import StepPane
 from corotui.console.panes.rollout import nodes_by_conf, render_diff
 from corotui.console.render.configuration import (
     NO_PROBLEMS,
@@ -46,6 +45,8 @@ from corotui.console.render.layout import (
 )
 from corotui.console.session import Session
 from corotui.console.widgets import RowList, StatusLine, group_rows
+from corotui.console.wizard.head import Question
+from corotui.console.wizard.page import WizardPage
 from corotui.errors import CorotuiError
 from corotui.workflow.link_selection import conf_from_links
 from corotui.workflow.next_action import main_action, run_action
@@ -103,11 +104,25 @@ def render_differences(
     return sections(*parts)
 
 
-class ConfigurationPane(StepPane):
+class ConfigurationPane(WizardPage):
     """Shows the editor. The effective settings and diagnostics are beside it, or above and below it."""
 
+    DEFAULT_CSS = """
+    Editor, Editor:focus { border: none; padding: 0; background: $background; color: $foreground; }
+    Editor { width: 1fr; height: 1fr; scrollbar-size-horizontal: 0; }
+    Editor .text-area--gutter { color: $context; background: $background; }
+    Editor .text-area--cursor-gutter { color: $foreground; background: $background; text-style: none; }
+    Editor:focus .text-area--cursor-gutter { background: $panel; }
+    #notes { height: auto; }
+    .wide { layout: horizontal; }
+    .wide #notes { width: 40%; height: 1fr; }
+    Panel > #search { height: 1; display: none; }
+    #search StatusLine { width: 9; }
+    #search Input { width: 1fr; background: $panel; }
+    """
     step = Step.CONFIGURATION
-    button_keys = ("enter", "escape", "e", "f", "f7", "ctrl+s")
+    question = Question("Is this the right corosync.conf?")
+    page_keys = ("e", "f", "f7", "D")
 
     def __init__(self, console: Session) -> None:
         super().__init__(console)

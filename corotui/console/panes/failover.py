@@ -23,7 +23,6 @@ class FailoverPane(StepPane):
 
     step = Step.RING
     heading = "Failover test"
-    needs_full_width = True
     button_keys = ("enter", "T", "escape")
     _followed = -1
 

@@ -11,12 +11,13 @@ from corotui.console.failover import failover_key, open_failover
 from corotui.console.fence_devices import FenceDeviceChanges
 from corotui.console.first_service import trial_keys
 from corotui.console.keys import KeyBinding
-from corotui.console.panes.base import StepPane
 from corotui.console.recovery import choose_recovery
 from corotui.console.render.fencing import DeviceItem, render_devices, render_power, render_proof
 from corotui.console.render.layout import RenderContext, Row, mark, sections
 from corotui.console.render.progress import render_progress
 from corotui.console.session import Session
+from corotui.console.wizard.head import Question
+from corotui.console.wizard.page import WizardPage
 from corotui.stack.pacemaker.cib import FenceDevice
 from corotui.workflow.fencing_stage import (
     FencingStage,
@@ -74,11 +75,15 @@ def render_fencing(state: WorkflowState, context: RenderContext) -> list[Row]:
     return sections(notes, proof, devices, power)
 
 
-class FencingPane(StepPane):
+class FencingPane(WizardPage):
     """Enter does whatever fencing lacks next: it adds devices, checks them, or tests them."""
 
     step = Step.FENCING
-    button_keys = ("enter", "e", "r")
+    question = Question(
+        "How can the cluster switch off a failed node?",
+        "Without fencing, a service can run on two nodes and damage its data.",
+    )
+    page_keys = ("Z", "e", "r")
 
     def __init__(self, console: Session) -> None:
         super().__init__(console)

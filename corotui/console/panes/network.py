@@ -9,9 +9,10 @@ from corotui.cluster.finding import Finding
 from corotui.console.dialogs.fields import FormFields
 from corotui.console.dialogs.forms import Form
 from corotui.console.keys import KeyBinding, do_nothing
-from corotui.console.panes.base import StepPane
 from corotui.console.render.layout import RenderContext, Row
 from corotui.console.render.network import name_warnings, render_network
+from corotui.console.wizard.head import Question
+from corotui.console.wizard.page import WizardPage
 from corotui.errors import UsageError
 from corotui.stack.facts.model import IpNetwork
 from corotui.workflow.link_selection import validate_link_input
@@ -41,11 +42,15 @@ class LinkForm(Form):
         self.update_content()
 
 
-class NetworkPane(StepPane):
+class NetworkPane(WizardPage):
     """Chooses the links and tests them with UDP. Enter generates the configuration from them."""
 
     step = Step.NETWORK
-    button_keys = ("enter", "space", "p", "a")
+    question = Question(
+        "Which networks should carry the cluster's traffic?",
+        "Two separate networks keep the cluster together if one fails.",
+    )
+    page_keys = ("f", "a", "p")
     _shows_names = False
     _blocker: object = None
     _probed: object = None

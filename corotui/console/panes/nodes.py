@@ -13,9 +13,10 @@ from corotui.console.changes import plan_join
 from corotui.console.dialogs.node_form import EditNodeForm, NamesForm, NodeListForm
 from corotui.console.gate import plan_and_confirm
 from corotui.console.keys import KeyBinding, do_nothing
-from corotui.console.panes.base import StepPane
 from corotui.console.render.findings import system_summary
 from corotui.console.render.layout import BLANK_ROW, GLYPHS, WIDE, Cell, RenderContext, Row, StyledLine, item, mark
+from corotui.console.wizard.head import Question
+from corotui.console.wizard.page import WizardPage
 from corotui.errors import HostKeyError, NodeUnreachableError, UsageError
 from corotui.workflow.next_action import NextAction, NextActionKind, run_action
 from corotui.workflow.state import NodeStatus, Step, WorkflowState
@@ -148,11 +149,14 @@ def render_age(status: NodeStatus, context: RenderContext) -> StyledLine:
     return StyledLine("" if status.live else mark("stale"), (context.ago(status.facts.taken_at), "context"))
 
 
-class NodesPane(StepPane):
+class NodesPane(WizardPage):
     """Adds, changes and removes nodes. Enter connects to them."""
 
     step = Step.NODES
-    button_keys = ("enter", "a", "e", "r")
+    question = Question(
+        "Which machines will form the cluster?", "They need only sshd. Connecting changes nothing on them."
+    )
+    page_keys = ("a", "e", "x", "r")
     _failed: tuple[str, ...] = ()
     _typed: Mapping[str, str] | None = None
     """The form's values for the nodes that were last proposed."""

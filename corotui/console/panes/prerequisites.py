@@ -5,11 +5,12 @@ from collections.abc import Sequence
 from corotui.cluster.finding import Severity, by_severity
 from corotui.cluster.gaps import describe_gaps
 from corotui.console.keys import KeyBinding
-from corotui.console.panes.base import StepPane
 from corotui.console.render.findings import render_findings
 from corotui.console.render.layout import RenderContext, Row, sections
 from corotui.console.render.prerequisites import render_checks
 from corotui.console.render.progress import render_progress
+from corotui.console.wizard.head import Question
+from corotui.console.wizard.page import WizardPage
 from corotui.workflow.state import ProgressKind, Step, WorkflowState
 
 
@@ -31,11 +32,12 @@ def render_prerequisites(state: WorkflowState, context: RenderContext, *, shows_
     return sections(fix, render_checks(state, context), render_findings(findings, context), gaps)
 
 
-class PrerequisitesPane(StepPane):
+class PrerequisitesPane(WizardPage):
     """Shows each check for each node. Enter fixes the errors on all nodes, and `f` the selected problem."""
 
     step = Step.PREREQUISITES
-    button_keys = ("enter", "f", "v", "r")
+    question = Question("Are the machines ready?", "corosync rarely logs why it cannot start, so corotui checks first.")
+    page_keys = ("f", "v", "r")
     _shows_notes = False
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:

@@ -23,7 +23,6 @@ class QueryPane(StepPane):
     """A pane that runs `query_nodes` when it is shown, as soon as no other operation is running."""
 
     step = Step.RING
-    needs_full_width = True
     refreshes_itself: ClassVar[bool] = True
     """True if an outdated result is replaced automatically."""
     _is_due = False

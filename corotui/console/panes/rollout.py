@@ -14,11 +14,13 @@ from corotui.console import changes
 from corotui.console.activity_log import LogEntry, render_log
 from corotui.console.dialogs.base import Sheet
 from corotui.console.keys import KeyBinding
-from corotui.console.panes.base import StepPane, why_not_interrupted
+from corotui.console.panes.base import why_not_interrupted
 from corotui.console.render.impact import render_plan_text
 from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, mark, sections
 from corotui.console.render.progress import render_progress
 from corotui.console.render.reboot import render_interruption, render_reboot
+from corotui.console.wizard.head import Question
+from corotui.console.wizard.page import WizardPage
 from corotui.engine.approve.plan_text import PlanText, describe_plan
 from corotui.engine.nodes.new_nodes import ManualStep
 from corotui.engine.nodes.node_plan import ABSENT, KeyAction, NodePlan
@@ -280,11 +282,14 @@ def _key_holders(plan: Plan | None) -> dict[str, str]:
     return holders
 
 
-class RolloutPane(StepPane):
+class RolloutPane(WizardPage):
     """Shows the plan. Enter runs it after a confirmation, and Esc stops it at the next safe point."""
 
     step = Step.ROLLOUT
-    button_keys = ("enter", "escape", "v", "r")
+    question = Question(
+        "Roll out this plan?", "The files go to all nodes or to none. If a step fails, all are rolled back."
+    )
+    page_keys = ("v", "r")
 
     def activate(self) -> None:
         self.console.plan_if_needed()

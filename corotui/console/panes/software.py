@@ -11,12 +11,13 @@ from corotui.console.activity_log import LogEntry
 from corotui.console.changes import failure_in_software_pane
 from corotui.console.dialogs.source import ReleaseList, SourceForm, checksum_dialog
 from corotui.console.keys import KeyBinding
-from corotui.console.panes.base import StepPane
 from corotui.console.render.build import is_build
 from corotui.console.render.layout import BLANK_ROW, LazyRow, RenderContext, Row, faint
 from corotui.console.render.software import render_software, running_work, shown_findings
 from corotui.console.session import Session
 from corotui.console.widgets import RowList
+from corotui.console.wizard.head import Question
+from corotui.console.wizard.page import WizardPage
 from corotui.setup.source.releases import Release, named_release, read_manifest, version_to_build
 from corotui.setup.source.settings import with_archive
 from corotui.workflow.next_action import NextActionKind
@@ -26,11 +27,14 @@ from corotui.workflow.state import Progress, Step, WorkflowState
 _FAILURE_LOG_LINES = 30
 
 
-class SoftwarePane(StepPane):
+class SoftwarePane(WizardPage):
     """The pane of the Software step. Enter removes whatever prevents the installation, and then installs."""
 
     step = Step.SOFTWARE
-    button_keys = ("enter", "space", "c", "P")
+    question = Question(
+        "Which corosync do you want?", "All nodes get the same release. You will see the plan before it runs."
+    )
+    page_keys = ("c", "e", "f")
 
     def __init__(self, console: Session) -> None:
         super().__init__(console)
