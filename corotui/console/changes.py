@@ -17,7 +17,7 @@ from corotui.engine.requests import Request, ServiceRequest
 from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError, UsageError
 from corotui.strings import with_period
-from corotui.workflow.state import FAILOVER_VIEW, Step, WorkflowState
+from corotui.workflow.state import FAILOVER_VIEW, Step
 lazy from corotui.changes.actions.model import ActionPlan
 lazy from corotui.changes.actions.requests import ActionRequest
 lazy from corotui.changes.config.execute.forget import ForgetPlan
@@ -44,26 +44,13 @@ def can_move(plan: Plan) -> bool:
     return bool(plan.kept_resources) and plan.keeps_quorum
 
 
-def _lacks_fence_devices(state: WorkflowState) -> bool:
-    """True if Pacemaker is running, and is not known to have a fence device."""
-    status = None if state.ring is None else state.ring.pacemaker
-    if status is not None and status.fence_devices:
-        return False
-    return any(facts.pacemaker_running for facts in state.facts.values())
-
-
 def rollout_dialog(console: Session, title: str, plan: Plan, lines: Sequence[str] = ()) -> PlanDialog[Plan]:
     """Return the dialog for the plan that the Rollout step shows."""
     workflow = console.workflow
 
     async def execute(approved: Approved[Plan]) -> None:
-        had_pacemaker = any(facts.pacemaker_running for facts in workflow.state.facts.values())
-        outcome = await workflow.rollout.execute(approved)
-        # The Rollout step shows a failure, even if the rollback has worked, and lists the manual steps.
-        is_complete = outcome.healthy and not outcome.has_failed and not outcome.manual_steps
-        if workflow.state.step is Step.ROLLOUT and is_complete:  # the operator may have left the step meanwhile
-            is_fencing_next = not had_pacemaker and _lacks_fence_devices(workflow.state)
-            workflow.go_to(Step.FENCING if is_fencing_next else Step.RING)
+        console.watch_ring()  # the page draws the ring as it forms
+        await workflow.rollout.execute(approved)
 
     async def move_resources() -> None:
         workflow.edit.set_plan_options(replace(workflow.state.plan_options, move_resources=True))

@@ -1,7 +1,7 @@
 """The cluster list, which shows the status of each known cluster. An opened cluster is displayed on top of it."""
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import replace
 from functools import partial
@@ -37,12 +37,12 @@ from corotui.console.style import terminal_style
 from corotui.console.terminal.app import ConsoleApp, ConsolePart
 from corotui.console.terminal.pages import OpenCluster
 from corotui.console.widgets import CommandInput, HeaderBar, KeyHints, MessageBar, RowList
-from corotui.directory.directory import Directory
 from corotui.directory.known_clusters import known_clusters, remember_cluster, user_state_folder
 from corotui.errors import CorotuiError, HostKeyError, NodeUnreachableError
 lazy from corotui.console.dialogs.help import HelpDialog
 lazy from corotui.console.dialogs.node_form import NodeForm
 lazy from corotui.console.dialogs.palette import PaletteDialog
+lazy from corotui.console.wizard.new_cluster import CreatedCluster, NewClusterScreen
 lazy from corotui.ssh.prompts import NonInteractive
 lazy from corotui.workflow.clusters import ClusterOverview, adopt, survey
 lazy from corotui.workflow.new_directory import new_directory_path
@@ -58,7 +58,6 @@ _MARGINS = BORDERS + 2  # cells of a panel beside its rows
 _BUTTON_KEYS = ("enter", "n", "a", "r")
 _PAUSE = 15.0  # seconds between two polling rounds
 _SURVEY = "survey"  # name of the watch that polls the nodes
-_NEW = "The directory stores the ssh settings and corosync.conf. No node will be changed."
 _READONLY = "This console is read-only. Start it without --readonly to create a cluster."
 
 
@@ -118,8 +117,7 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         self._key_hints = KeyHints()
         self._command = CommandInput()
         reason = _READONLY if readonly else ""
-        about_new = "create a cluster directory for machines that you can reach over ssh"
-        new = partial(self._prompt_for_folder, self.create_cluster, _NEW)
+        about_new = "set up a cluster on machines that you can reach over ssh"
         filter_list = partial(self._command.open, "/", self._table)
         about_adopt = "adopt a running cluster without changing it"
         keys = (
@@ -129,7 +127,7 @@ class ClusterListScreen(ConsolePart, Screen[None]):
                 self._open_selected,
                 "open the selected cluster; q returns to this list",
             ),
-            KeyBinding("n", "new", new, about_new, reason),
+            KeyBinding("n", "new", self._new, about_new, reason),
             KeyBinding("a", "adopt", self._adopt, about_adopt, reason),
             KeyBinding("p", "practice", self._practice, "start a practice cluster on this machine", reason),
             KeyBinding("t", "tour", partial(self._practice, "tour"), "take the tour on a practice cluster", reason),
@@ -257,8 +255,11 @@ class ClusterListScreen(ConsolePart, Screen[None]):
             await asyncio.sleep(_PAUSE)
             self.directories = known_clusters(self._here)
 
-    async def open_cluster(self, directory: Path) -> None:
-        """Open a cluster on top of the list, without waiting for the current polling round."""
+    async def open_cluster(self, directory: Path, login: Mapping[str, str] | None = None) -> None:
+        """Open a cluster on top of the list, without waiting for the current polling round.
+
+        `login` has the values with which a new cluster was just created.
+        """
         app = self.console_app
         if not self.is_active:  # Enter was pressed twice, or a dialog opened
             return
@@ -271,10 +272,12 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         remember_cluster(directory)
         self.background.cancel_watch(_SURVEY)
         self._prompter.detach()  # a password prompt for another cluster could be mistaken for this cluster's
-        app.session = Session(
+        session = Session(
             app, workflow, prompter, MainScreen, readonly=self._readonly, slow=self._slow, diagnoses=self._diagnoses
         )
-        await app.push_screen(app.session.screen)
+        session.new_login = login
+        app.session = session
+        await app.push_screen(session.screen)
 
     def close_cluster(self, session: OpenCluster) -> None:
         """Close a cluster and show the list again."""
@@ -290,11 +293,13 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         """Stop prompting the operator."""
         self._prompter.detach()
 
-    def create_cluster(self, path: Path) -> None:
-        """Create a cluster directory and open it."""
-        Directory.create(path, path.name)
-        self.directories = known_clusters(self._here)
-        self._open(path)  # runs after the form has closed
+    def _new(self) -> None:
+        self.console_app.open_dialog(NewClusterScreen(self._here), self._open_created)
+
+    def _open_created(self, created: CreatedCluster | None) -> None:
+        if created is not None:
+            self.directories = known_clusters(self._here)
+            self.app.call_later(self.open_cluster, *created)  # runs after the form has closed
 
     def adopt_cluster(self, node: Node, path: Path) -> None:
         """Start importing a running cluster into a new directory, through one of its nodes.
@@ -380,17 +385,6 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         ]
         self.console_app.open_dialog(PaletteDialog(entries, "a cluster or a command"))
 
-    def _prompt_for_folder(self, create: Callable[[Path], None], text: str, folder: str = "") -> None:
-        """Prompt for the directory of a new cluster and pass the path to `create`.
-
-        `text` describes what the directory will contain.
-        """
-        form = FormFields({"folder": "new directory, such as db; also used as the cluster name"}, {"folder": folder})
-        dialog = Form(
-            "New cluster", text, "create", form, lambda values: create(typed_directory(values["folder"], self._here))
-        )
-        self.console_app.open_dialog(dialog)
-
     def _adopt(self, failure: NodeUnreachableError | HostKeyError | None = None) -> None:
         """Prompt for a node of the running cluster to import, and then for the new cluster directory."""
         draft = self._adoption_draft if failure else {}
@@ -398,7 +392,11 @@ class ClusterListScreen(ConsolePart, Screen[None]):
         def prompt_for_folder(node: Node) -> None:
             text = f"corosync.conf and the node list will be read from {node.name}. No node will be changed."
             self._adoption_draft = dict(dialog.form.values)
-            self._prompt_for_folder(partial(self.adopt_cluster, node), text, draft.get("folder", ""))
+            fields = FormFields({"folder": "new directory, such as db"}, {"folder": draft.get("folder", "")})
+            self.console_app.open_dialog(Form("New cluster", text, "create", fields, partial(accept, node)))
+
+        def accept(node: Node, values: Mapping[str, str]) -> None:
+            self.adopt_cluster(node, typed_directory(values["folder"], self._here))
 
         dialog = NodeForm(prompt_for_folder, title="Adopt a running cluster through any of its nodes", draft=draft)
         if failure is not None:

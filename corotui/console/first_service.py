@@ -66,7 +66,8 @@ def trial_keys(console: Session, now: float) -> tuple[KeyBinding, ...]:
 
 
 def _start_trial(console: Session) -> None:
-    console.go_to_step(Step.RING)  # the overview has the next step
+    if console.state.step is Step.FENCING:
+        console.show_done()  # that page has the next step
     start_action(console, TrialRequest())
 
 

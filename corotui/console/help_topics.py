@@ -88,6 +88,15 @@ TOPICS = (
         node_commands=("stonith_admin --list NODE", "stonith_admin --reboot NODE", "pcs stonith config"),
     ),
     HelpTopic(
+        "Done",
+        about="Shows what the set-up has built, and how many nodes and links may fail. With Pacemaker, it leads on to "
+        "a first floating address.",
+        why="The cluster runs without corotui. Its directory has what later changes and rollbacks need.",
+        commands=("corotui status", "corotui review"),
+        node_commands=("corosync-quorumtool",),
+        has_picture=True,
+    ),
+    HelpTopic(
         "Overview",
         about="Shows the worst problem, a picture of the ring, each service on each node, and the latest events. "
         'With Pacemaker, the number after "primary" or "standby" is the promotion score, and "2×" is a fail count.',

@@ -23,6 +23,7 @@ from corotui.console.help_topics import help_topic
 from corotui.console.keymap.actions import STEP_KEYS, key_table
 from corotui.console.keys import KeyBinding, KeyScope, changed_keys, default_key, with_own_keys
 from corotui.console.navigation import (
+    DONE,
     OVERVIEW,
     SETUP_STEPS,
     TABS,
@@ -244,6 +245,8 @@ class MainScreen(ConsolePart, Screen[None]):
         """Show an entry of `screen_order`."""
         if name in SETUP_STEPS:
             self.console.go_to_step(Step(name))
+        elif name == DONE:
+            self.console.show_done()
         else:
             self.global_actions[next(tab.key for tab in TABS if tab.name == name)]()
 
@@ -576,7 +579,7 @@ class MainScreen(ConsolePart, Screen[None]):
     def _goes_back_to_overview(self) -> bool:
         state = self.console.state
         if state.step is Step.RING:
-            return True
+            return state.is_formed or self._wanted != DONE
         is_adding = bool(state.new_nodes) and state.step is not Step.NODES
         return state.is_formed and not is_adding
 

@@ -13,6 +13,8 @@ ExtraPane = Literal["ring", "doctor", "incidents", "review", "details", "failove
 OVERVIEW = "overview"
 """The pane of the workflow's last step, in which the cluster is running."""
 SETUP = "setup"
+DONE = "done"
+"""The last page of the set-up."""
 SETUP_STEPS = tuple(step for step in Step if step is not Step.RING)
 
 
@@ -58,12 +60,12 @@ def screens_by_command(pane: str, chosen: Mapping[str, str], refresh_key: str) -
 def screen_order(state: WorkflowState) -> tuple[str, ...]:
     """Return the screens in the order in which the left and right keys move through them."""
     tabs = [tab.name for tab in TABS if tab.name not in (SETUP, Step.FENCING)]
-    return (*tabs, *(step.value for step in state.setup_steps))
+    return (*tabs, *(step.value for step in state.setup_steps), DONE)
 
 
 def screen_of(pane: str) -> str:
     """Return the entry of `screen_order` to which a pane belongs."""
-    return {"details": OVERVIEW, "done": OVERVIEW, FAILOVER_VIEW: "review"}.get(pane, pane)
+    return {"details": OVERVIEW, FAILOVER_VIEW: "review"}.get(pane, pane)
 
 
 def render_tabs(
@@ -73,7 +75,7 @@ def render_tabs(
 
     `chosen` has the operator's keys. A narrow line shows no keys.
     """
-    current = SETUP if pane in (*SETUP_STEPS, "done") and pane != Step.FENCING else screen_of(pane)
+    current = SETUP if pane in (*SETUP_STEPS, DONE) and pane != Step.FENCING else screen_of(pane)
     parts: list[tuple[str, StyledLine]] = []
     tabs = [tab for tab in TABS if has_fencing or tab.name != Step.FENCING]
     for has_keys in (True, False):

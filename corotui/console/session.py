@@ -1,7 +1,7 @@
 """An open cluster in the console: the services that its panes use, and the scheduling of screen updates."""
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property, partial
 from pathlib import Path
 from typing import Any, Protocol
@@ -105,6 +105,8 @@ class Session:
         self._save = save
         self.subject: object = None
         """The node name or `GridItem` whose details were opened last."""
+        self.new_login: Mapping[str, str] | None = None
+        """The fields with which the cluster was just created, until the Nodes page has taken them."""
         self.reboot_draft: dict[str, str] = {}
         """The fields of the reboot form when it was last closed."""
         self.move_draft: dict[str, str] = {}

@@ -195,6 +195,8 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
     """True if the cursor stays on the last item while rows are added, as in a log."""
     clicks_to_open = 0
     """The number of clicks on an item that press Enter, or 0. Only a harmless Enter may have one."""
+    box_width = 0
+    """The cells of a checkbox at the start of each item. A click on it presses Space."""
     is_ranked = False
     """True if a cursor on the first item stays first when the order changes, so that the best item is in view."""
 
@@ -358,6 +360,8 @@ class RowList(ConsolePart, ScrollView, can_focus=True, inherit_bindings=False):
                 self._move_cursor(index)
                 if event.chain == self.clicks_to_open:
                     await self.run_action("screen.click_key('enter')")
+                elif 0 < event.x <= self.box_width:
+                    await self.run_action("screen.click_key('space')")
 
     def _move_cursor(self, index: int) -> None:
         if index != self._cursor_index:

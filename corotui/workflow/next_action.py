@@ -20,7 +20,7 @@ class NextActionKind(StrEnum):
     """The kind of action that the Enter key starts. `run_action` runs the kinds that need no approved plan."""
 
     NONE = "none"
-    DISCOVER = "discover"  # connect to all nodes, gather their facts, then go to the next step
+    DISCOVER = "discover"  # connect to all nodes, and gather their facts
     USE_SUDO = "use-sudo"
     CHECK_AGAIN = "check-again"  # after the operator has fixed an error by hand
     GO_BACK = "go-back"  # to the first earlier step that is not done
@@ -169,8 +169,7 @@ def _network(state: WorkflowState) -> NextAction:
         )
     if state.probe is not None and not state.probe.tested_links >= links.keys():
         return NextAction("Continue without a full test", NextActionKind.USE_LINKS)
-    networks = ", ".join(str(link.network) for link in links.values())
-    return NextAction(f"Use {networks}", NextActionKind.USE_LINKS)
+    return NextAction(f"Use {format_count(len(links), 'link')}", NextActionKind.USE_LINKS)
 
 
 def _configuration(state: WorkflowState) -> NextAction:
@@ -260,8 +259,6 @@ async def run_action(workflow: Workflow, action: NextAction) -> None:
             if action.kind is NextActionKind.USE_SUDO:
                 workflow.edit.set_login(sudo=True)
             await workflow.nodes.discover(again=True)
-            if step is Step.NODES and step_status(workflow.state, step).is_passable:
-                await _advance(workflow, step)
         case NextActionKind.CHECK_AGAIN:
             await workflow.nodes.discover(again=True)
             if step is Step.NETWORK and workflow.state.selected_links:

@@ -170,6 +170,15 @@ class Progress:
         """The number of steps that have ended on every node that has begun them."""
         return sum(all(cell.state in _ENDED for cell in row.values()) for row in self.cells.values() if row)
 
+    @property
+    def finished_share(self) -> float:
+        """How much of the work is done, from 0 to 1. Steps count equally, and a running one by what it reports."""
+        done = float(self.ended_steps)
+        for row in self.cells.values():
+            amounts = [cell.amount for cell in row.values() if cell.amount and cell.state not in _ENDED]
+            done += min((min(1, amount.done / amount.total) for amount in amounts if amount.total), default=0)
+        return done / max(1, len(self.steps))
+
     def after(self, event: StepChanged) -> Progress:
         """Return a copy of the progress with the event applied. A new step is appended to the table."""
         node = event.node or ""

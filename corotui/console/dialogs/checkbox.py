@@ -15,6 +15,11 @@ class FormCheckbox(ConsolePart, Checkbox, inherit_css=False, inherit_bindings=Fa
         super().__init__(Content(text), is_checked)
         self._text = text
 
+    def set_checked(self, *, is_checked: bool) -> None:
+        """Show a value without reporting it as the operator's change."""
+        with self.prevent(Checkbox.Changed):
+            self.value = is_checked
+
     def render(self) -> Content:
         """Textual's own box is not ASCII, and shows its state only by a color."""
         frame: StyleName = "accent" if self.has_focus else "context"

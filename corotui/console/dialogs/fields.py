@@ -1,6 +1,6 @@
 """The labelled fields of a form."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from itertools import pairwise
 from typing import ClassVar
 
@@ -14,17 +14,31 @@ from textual.strip import Strip
 from textual.widget import Widget
 from textual.widgets import Input
 
-from corotui.console.render.layout import BLANK, StyledLine, StyleName, spread
+from corotui.console.render.layout import BLANK, EMPTY_LINE, StyledLine, StyleName, mark, spread
 from corotui.console.style import CURSOR
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import text_input
+from corotui.errors import UsageError
 from corotui.ssh.prompts import Secret
 lazy from corotui.console.dialogs.checkbox import FormCheckbox
+lazy from corotui.console.dialogs.paths import PathInput
 lazy from corotui.console.dialogs.picking import ChoiceDialog
 
 YES, NO = "yes", "no"
 """The values of a checkbox."""
 SECRET_ENTERED = "as entered; type to replace it"  # noqa: S105 - not a password
+_NOTE_WIDTH = 16  # cells beside a field for the result of its check
+FieldCheck = Callable[[str], str]
+"""Returns a word for a good value, or "" if there is nothing to report. Raises FieldError for a bad one."""
+
+
+class FieldError(UsageError):
+    """What is wrong with the value of a field."""
+
+    def __init__(self, what: str, brief: str) -> None:
+        super().__init__(what, changed="")
+        self.brief = brief
+        """One or two words that fit beside the field."""
 
 
 class _ChoiceInput(Input):
@@ -83,6 +97,9 @@ class _LinesInput(Input):
             event.prevent_default()
             self.delete(end - len(marker), end)
 
+    def set_full_text(self, text: str) -> None:
+        self.value = self._shown_text(text)
+
     @property
     def full_text(self) -> str:
         """The value, with the pasted text in place of each marker."""
@@ -97,24 +114,32 @@ class FieldRow(ConsolePart, Widget):
 
     ALLOW_SELECT = False
 
-    def __init__(self, label: str, control: Input | FormCheckbox, label_width: int) -> None:
+    def __init__(self, label: str, control: Input | FormCheckbox, label_width: int, note_width: int) -> None:
         super().__init__(control)
         self._label = label
         self._label_width = label_width
+        self._note_width = note_width
+        self._note = EMPTY_LINE
         self._control = control
         self._prefix = ""
         self._suffix = ""
         if isinstance(control, Input):
             self._prefix = "[ "
             self._suffix = " ▾ ]" if isinstance(control, _ChoiceInput) else " ]"
-        control.styles.margin = (0, len(self._suffix) + 1, 0, 1 + label_width + len(self._prefix))
+        control.styles.margin = (0, len(self._suffix) + note_width + 1, 0, 1 + label_width + len(self._prefix))
+
+    def show_note(self, note: StyledLine) -> None:
+        if note != self._note:
+            self._note = note
+            self.refresh()
 
     def render_line(self, y: int) -> Strip:
         is_focused = self._control.has_focus
         frame: StyleName = "accent" if is_focused else "context"
         label = StyledLine((self._label, "key" if is_focused else "")).pad(self._label_width)
         left = StyledLine(label, (self._prefix, frame))
-        line = spread(left, StyledLine((self._suffix, frame)), self.size.width - 2)
+        right = StyledLine((self._suffix, frame), StyledLine(" ", self._note).pad(self._note_width))
+        line = spread(left, right, self.size.width - 2)
         return self.style_context.to_strip(line, self.size.width, first=CURSOR if is_focused else BLANK)
 
     def on_descendant_focus(self) -> None:
@@ -129,6 +154,14 @@ class FieldRow(ConsolePart, Widget):
         control.focus()
         if isinstance(control, _ChoiceInput) and event.screen_x >= control.region.right:
             self.console_app.open_dialog(ChoiceDialog(self._label, control.choices, control.value), control.take_choice)
+
+
+def _render_note(check: FieldCheck, value: str) -> StyledLine:
+    try:
+        word = check(value)
+    except FieldError as error:
+        return StyledLine(mark("needs"), (error.brief, "needs")) if value else EMPTY_LINE
+    return StyledLine(mark("done"), word) if word else EMPTY_LINE
 
 
 class FormFields(ConsolePart, Vertical):
@@ -150,14 +183,19 @@ class FormFields(ConsolePart, Vertical):
         choices: Mapping[str, Sequence[str]] = frozendict(),
         masked: Collection[str] = (),
         checkboxes: Collection[str] = (),
+        paths: Collection[str] = (),
+        checks: Mapping[str, FieldCheck] = frozendict(),
     ) -> None:
         """Create the form fields.
 
         `hints` maps each label to its placeholder, and `values` maps labels to initial values. The fields in
         `multiline` accept pasted text with several lines. In the fields in `choices`, Space switches the value.
         The fields in `masked` hold secrets, which only `take_secret` returns. `checkboxes` are `YES` or `NO`.
+        `paths` complete file names. `checks` run while the operator types, and their results are beside the fields.
         """
         super().__init__(classes="field")
+        self._checks = {label: checks[label] for label in hints if label in checks}
+        self._rows: dict[str, FieldRow] = {}
         self._controls: dict[str, Input | FormCheckbox] = {}
         for label, hint in hints.items():
             value = values.get(label, "")
@@ -168,6 +206,8 @@ class FormFields(ConsolePart, Vertical):
                 field: Input = _ChoiceInput(value, hint, choices[label])
             elif label in multiline:
                 field = _LinesInput(value, hint)
+            elif label in paths:
+                field = PathInput(value, hint)
             else:
                 field = text_input(value, hint)
             field.password = label in masked
@@ -176,7 +216,48 @@ class FormFields(ConsolePart, Vertical):
     def compose(self) -> ComposeResult:
         label_width = max((StyledLine(label).width for label in self._controls), default=0) + 1
         for label, control in self._controls.items():
-            yield FieldRow(label, control, label_width)
+            self._rows[label] = FieldRow(label, control, label_width, _NOTE_WIDTH if self._checks else 0)
+        yield from self._rows.values()
+
+    def on_input_changed(self) -> None:
+        values = self.values
+        for label, check in self._checks.items():
+            self._rows[label].show_note(_render_note(check, values[label]))
+
+    def _errors(self) -> dict[str, FieldError]:
+        values = self.values
+        errors = {}
+        for label, check in self._checks.items():
+            try:
+                check(values[label])
+            except FieldError as error:
+                errors[label] = error
+        return errors
+
+    @property
+    def problem(self) -> str:
+        """What is wrong with the first field that has a bad value, or "". An empty field may yet be filled."""
+        values = self.values
+        return next((error.what for label, error in self._errors().items() if values[label]), "")
+
+    def require_valid(self) -> None:
+        """Focus the first field that fails its check, and raise its FieldError."""
+        for label, error in self._errors().items():
+            self.edit(label)
+            raise error
+
+    def fill(self, values: Mapping[str, str]) -> None:
+        """Replace the values of some fields. A checkbox does not report that as a change."""
+        for label, value in values.items():
+            control = self._controls[label]
+            if not isinstance(control, Input):
+                control.set_checked(is_checked=value == YES)
+                continue
+            if isinstance(control, _LinesInput):
+                control.set_full_text(value)
+            else:
+                control.value = value
+            control.cursor_position = len(control.value)
 
     def fit_into(self, lines: int) -> int:
         """Take at most `lines`, and return how many. The fields get gaps if there is room."""

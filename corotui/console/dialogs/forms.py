@@ -63,6 +63,7 @@ class Form(Dialog[None]):
     def choose(self, key: str) -> None:
         try:
             if key == "enter":
+                self.form.require_valid()
                 self._accept(self.form.values)
             self.answer(None)
         except CorotuiError as error:

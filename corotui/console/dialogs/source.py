@@ -12,6 +12,7 @@ from corotui.console.dialogs.fields import FormFields
 from corotui.console.dialogs.forms import Form
 from corotui.console.dialogs.picking import PickDialog
 from corotui.console.render.layout import RenderContext, Row, faint, mark, sections
+from corotui.console.render.software import checksum_source
 from corotui.console.widgets import RowList
 from corotui.errors import UsageError
 from corotui.setup.source.archives import UnverifiedArchive
@@ -27,16 +28,6 @@ from corotui.setup.source.releases import (
 from corotui.setup.source.settings import own_corosync, parse_location, with_archive, without_archive
 
 _DETAIL_LINES = 7
-
-
-def checksum_source(release: Release) -> str:
-    """Return where the checksum of a release comes from."""
-    listed = read_manifest().find(release.component, release.version)
-    if not release.sha256:
-        return "none known; you will confirm it"
-    if listed is not None and listed.sha256 == release.sha256:
-        return listed.evidence
-    return "entered or confirmed by you"
 
 
 class ReleaseList(PickDialog[str]):
@@ -128,7 +119,8 @@ class SourceForm(Form):
             "All fields are optional. The mirror is tried before the projects' sites. If no checksum is known, "
             "corotui will show the archive's checksum for you to confirm. Tab: next field. Ctrl+U: clear."
         )
-        super().__init__("Archive and mirror", text, "save", FormFields(hints, values), self._submit)
+        fields = FormFields(hints, values, paths=("archive", "mirror"))
+        super().__init__("Archive and mirror", text, "save", fields, self._submit)
 
     @contextmanager
     def _checking(self, field: str) -> Iterator[None]:

@@ -150,7 +150,7 @@ def _finished_share(state: WorkflowState) -> float | None:
     progress = state.progress
     if progress is None or not progress.running or len(progress.steps) <= 1:
         return None
-    return progress.ended_steps / len(progress.steps)
+    return progress.finished_share
 
 
 def _current_gaps(state: WorkflowState, ring: Ring) -> list[QueryGap]:

@@ -10,7 +10,7 @@ from corotui.console.dialogs.fields import FormFields
 from corotui.console.dialogs.forms import Form
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.render.layout import RenderContext, Row
-from corotui.console.render.network import name_warnings, render_network
+from corotui.console.render.network import name_warnings, render_evidence, render_subnets
 from corotui.console.wizard.head import Question
 from corotui.console.wizard.page import WizardPage
 from corotui.errors import UsageError
@@ -50,11 +50,20 @@ class NetworkPane(WizardPage):
         "Which networks should carry the cluster's traffic?",
         "Two separate networks keep the cluster together if one fails.",
     )
-    page_keys = ("f", "a", "p")
+    page_keys = ("p", "a", "f")
     _shows_names = False
     _blocker: object = None
     _probed: object = None
     """What the last automatic probe was started for, so that one that fails is not repeated endlessly."""
+
+    def on_mount(self) -> None:
+        self.row_list.box_width = len("[x]")
+
+    def title(self) -> str:
+        return "Subnets"
+
+    def evidence_title(self) -> str:
+        return "Interfaces, and the test with UDP"
 
     def update_content(self) -> None:
         super().update_content()
@@ -62,7 +71,7 @@ class NetworkPane(WizardPage):
         blocker = next((finding.key for finding in step_status(state, self.step).blockers), None)
         if blocker != self._blocker and not state.busy and self.row_list.rows:
             self._blocker = blocker
-            self.row_list.select(blocker)  # this scrolls a new cause into view
+            self.evidence.select(blocker)  # this scrolls a new cause into view
         is_idle = not (self.console.refusal() or self.console.background.running)
         subject = (state.selected_links, state.conf, state.facts)
         if self.display and is_idle and needs_probe(state) and subject != self._probed:
@@ -70,11 +79,14 @@ class NetworkPane(WizardPage):
             self.console.background.start(self.workflow.nodes.probe_if_needed, is_automatic=True)
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
-        return render_network(state, context, shows_names=self._shows_names)
+        return render_subnets(state, context)
+
+    def render_evidence(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
+        return render_evidence(state, self.row_list.selected, context, shows_names=self._shows_names)
 
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
         reason = self.console.refusal()
-        link = next((link for link in state.known_links if link.network == self.selected), None)
+        link = next((link for link in state.known_links if link.network == self.row_list.selected), None)
         used = tuple(state.selected_links.values())
         label = "use link"
         unusable = "Select a subnet first."
@@ -93,8 +105,8 @@ class NetworkPane(WizardPage):
                 "space", label, partial(self.toggle, link.network) if link else do_nothing, use, reason or unusable
             ),
             self.fix_key(state.findings_of(Step.NETWORK)),
-            KeyBinding("a", "add network", self._type_link, "use a network that is not listed", reason),
-            KeyBinding("p", "probe", lambda: self.start(self.workflow.nodes.probe), probe, reason or no_links),
+            KeyBinding("a", "other network", self._type_link, "use a network that is not listed", reason),
+            KeyBinding("p", "test again", lambda: self.start(self.workflow.nodes.probe), probe, reason or no_links),
             self.discover_key(),
             self.commands_key(state.findings_of(Step.NETWORK)),
             KeyBinding("o", "host names", self._toggle_names, "show or hide the warnings about host names", no_names),

@@ -1,167 +1,107 @@
 """The Nodes step: the machines, their ssh settings and their connection state."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
-from corotui.cluster.events import Connection
-from corotui.cluster.finding import CLONED_NODE, NAME_OF_OTHER_NODE, NOT_ROOT, RUNNING_CLUSTER
+from textual.widget import Widget
+
 from corotui.cluster.model import Node
 from corotui.cluster.node_list import NodeList, without_link_addresses
 from corotui.cluster.phrasing import conjugate, format_list
 from corotui.console.changes import plan_join
-from corotui.console.dialogs.node_form import EditNodeForm, NamesForm, NodeListForm
+from corotui.console.dialogs.node_form import EditNodeForm, NamesForm, describe_login_failure
 from corotui.console.gate import plan_and_confirm
 from corotui.console.keys import KeyBinding, do_nothing
-from corotui.console.render.findings import system_summary
-from corotui.console.render.layout import BLANK_ROW, GLYPHS, WIDE, Cell, RenderContext, Row, StyledLine, item, mark
+from corotui.console.login import ssh_values
+from corotui.console.render.layout import (
+    RenderContext,
+    Row,
+    mark,
+    sections,
+)
+from corotui.console.render.nodes import mixed_up_hosts, render_nodes
+from corotui.console.session import Session
 from corotui.console.wizard.head import Question
+from corotui.console.wizard.login_form import MACHINES, QUESTION, LoginForm
 from corotui.console.wizard.page import WizardPage
 from corotui.errors import HostKeyError, NodeUnreachableError, UsageError
 from corotui.workflow.next_action import NextAction, NextActionKind, run_action
-from corotui.workflow.state import NodeStatus, Step, WorkflowState
-from corotui.workflow.step_status import open_step_before, step_status
+from corotui.workflow.state import Step, WorkflowState
+from corotui.workflow.step_status import step_status
 lazy from corotui.conf.document import parse
 lazy from corotui.setup.source.installation import baseline_store_of
 lazy from corotui.workflow.draft_conf import is_draft, is_draft_outdated
 lazy from corotui.workflow.draft_update import updated_draft
 lazy from corotui.workflow.members import is_cluster_running, listed_node
-lazy from corotui.workflow.new_nodes import exchanged_hosts, host_names, is_unnamed, suggested_names, with_ssh_changes
-
-_CONNECTIONS = {
-    Connection.CONNECTING: ("busy", "connecting"),
-    Connection.CONNECTED: ("up", "connected"),
-    Connection.FAILED: ("failed", "no access"),
-    Connection.LOST: ("failed", "lost"),
-    Connection.UNKNOWN: ("todo", "not connected"),
-}
-"""Maps each connection state to the symbol and label that are shown for it."""
-
-
-def render_nodes(state: WorkflowState, context: RenderContext) -> list[Row]:
-    """Return a selectable list item for each node."""
-    nodes = state.cluster.nodes
-    if not nodes:
-        text = "A cluster needs at least two nodes, and three are recommended."
-        return [*context.text("No nodes yet."), *context.note(text)]
-    rows = _render_blockers(state, context)
-    if state.without:
-        skipped = format_list(state.without)
-        text = f"Continuing without {skipped}, which will miss the change. Press w to include all nodes."
-        rows += context.text(text, style="needs")
-    is_wide = context.width >= WIDE
-    heads = ["name", "ssh target", "connection", "checked", *(("system", "kernel", "addresses") if is_wide else ())]
-    lines = []
-    for node, status in zip(nodes, state.nodes, strict=True):
-        cells: list[Cell] = [node.name, ssh_target(node), render_connection(status), render_age(status, context)]
-        if is_wide and (facts := status.facts):
-            addresses = " ".join(str(address.ip) for _, address in facts.routable_addresses())
-            cells += [system_summary(facts), facts.os.kernel, addresses]
-        lines.append([*cells, *[""] * (len(heads) - len(cells))])
-    head, *table = context.table(heads, lines, right_aligned=[3])
-    rows.append(head)
-    advised = set()
-    for row, status in zip(table, state.nodes, strict=True):
-        below: list[Row] = []
-        if status.error and status.connection.is_down:
-            below += context.text(status.error, first="    ")
-            advice = _advice(status)
-            if advice not in advised:
-                advised.add(advice)
-                below += context.text(advice, first="    ", style="needs")
-        if status.facts is not None and not is_wide:
-            below += context.note(system_summary(status.facts), first="    ")
-        rows += item(status.name, [row], below)
-    return rows
-
-
-def _render_blockers(state: WorkflowState, context: RenderContext) -> list[Row]:
-    """Return the errors that need another login, name or node, each with the keys that resolve it."""
-    blockers = step_status(state, Step.NODES).blockers
-    rows: list[Row] = []
-    if lacking_root := [finding.node or "" for finding in blockers if finding.code == NOT_ROOT]:
-        rows += context.text(f"The login on {format_list(lacking_root, most=4)} is not root.", first=mark("error"))
-        rows += context.text("Press Enter to use sudo, or e to change a login.", style="accent", first="  ")
-    if members := [finding for finding in blockers if finding.code == RUNNING_CLUSTER]:
-        rows += context.text(*(finding.what for finding in members), first=mark("error"))
-        text = (
-            "Select the node and press x to leave it out. To manage that cluster instead, press a in the cluster "
-            "list. Press I only to take the node away from that cluster."
-        )
-        rows += context.text(text, style="accent", first="  ")
-    if clones := [finding for finding in blockers if finding.code == CLONED_NODE]:
-        for finding in clones:
-            rows += context.text(f"{finding.what} {finding.why}", first=mark("error"))
-            rows += context.text(finding.remedies[0].manual, style="accent", first="  ")
-    elif mistaken := [finding for finding in blockers if finding.code not in (NOT_ROOT, RUNNING_CLUSTER)]:
-        for finding in mistaken:
-            rows += context.text(finding.what, first=mark("error"))
-        rows += context.note(mistaken[0].why, first="  ")
-        text = "Select the node, and press e to correct its name or host, or x to leave it out."
-        if mistaken[0].code == NAME_OF_OTHER_NODE:
-            text += " If the machine has the wrong host name, change it there with `hostnamectl set-hostname`."
-        if changes := _mixed_up_hosts(state):
-            pairs = format_list([f"{node.name} at {node.host}" for node in changes.values()], most=4)
-            text = f"The hosts seem to be mixed up. Press Enter to use {pairs}."
-        rows += context.text(text, style="accent", first="  ")
-    return [*rows, BLANK_ROW] if rows else []
-
-
-def _mixed_up_hosts(state: WorkflowState) -> Mapping[Node, Node]:
-    """Return the corrections if the nodes of a new cluster have been given each other's hosts."""
-    blockers = step_status(state, Step.NODES).blockers
-    misnamed = {finding.node for finding in blockers if finding.code == NAME_OF_OTHER_NODE}
-    if not misnamed or state.is_formed:
-        return {}
-
-    return exchanged_hosts([node for node in state.cluster.nodes if node.name in misnamed], state.facts)
-
-
-def _advice(status: NodeStatus) -> str:
-    """Return the next step for a node that is down. It ends with the keys."""
-    failure = status.failure
-    step = failure.next_step if failure else ""
-    if isinstance(failure, NodeUnreachableError | HostKeyError):
-        step = failure.form_step or step
-    return f"{step} Press e to edit the ssh settings, or Enter to connect again.".lstrip()
-
-
-def ssh_target(node: Node) -> str:
-    """Return the ssh target from cluster.toml, such as "ec2-user@10.0.0.11 port 2222 through bastion"."""
-    if node.local:
-        return "this machine"
-    user = f"{node.ssh.user}@" if node.ssh.user else ""
-    port = f" port {node.ssh.port}" if node.ssh.port not in (None, 22) else ""
-    jump = f" through {node.ssh.jump}" if node.ssh.jump else ""
-    return f"{user}{node.host}{port}{jump}"
-
-
-def render_connection(status: NodeStatus) -> StyledLine:
-    """Return the glyph and label for a node's connection state."""
-    state, words = _CONNECTIONS[status.connection]
-    return StyledLine(mark(state), words)
-
-
-def render_age(status: NodeStatus, context: RenderContext) -> StyledLine:
-    """Return the age of a node's facts, marked as stale if they are from an earlier session."""
-    if status.facts is None:
-        return StyledLine(GLYPHS["none"])
-    return StyledLine("" if status.live else mark("stale"), (context.ago(status.facts.taken_at), "context"))
+lazy from corotui.workflow.new_nodes import host_names, is_unnamed, suggested_names, with_ssh_changes
 
 
 class NodesPane(WizardPage):
-    """Adds, changes and removes nodes. Enter connects to them."""
+    """Adds, changes and removes nodes. The form for new machines stays above their table until the page is left."""
 
     step = Step.NODES
-    question = Question(
-        "Which machines will form the cluster?", "They need only sshd. Connecting changes nothing on them."
-    )
+    question = QUESTION
     page_keys = ("a", "e", "x", "r")
-    _failed: tuple[str, ...] = ()
-    _typed: Mapping[str, str] | None = None
-    """The form's values for the nodes that were last proposed."""
+
+    def __init__(self, console: Session) -> None:
+        super().__init__(console)
+        self.form = LoginForm()
+        self.form.display = False
+        self._submitted: Mapping[str, str] | None = None  # the form's values that the table has already
+        self._added: Sequence[str] = ()  # the nodes that these values gave
+        self._login_error = ""
+        self._failed: tuple[str, ...] = ()
+
+    def parts_before_panel(self) -> Sequence[Widget]:
+        return (self.form,)
+
+    def activate(self) -> None:
+        login = self.console.new_login
+        self.console.new_login = None
+        if login is not None:
+            self.form.fill(login)
+            self.form.display = True
+            self._submitted = self.form.fields.values
+            self._added = self.state.node_names
+            self.console.discover()
+        elif not self.state.nodes and not self.console.readonly:
+            self._open_form()
+        elif self._submitted is not None:
+            self._close_form()
+        self.console.render_now()
+
+    def title(self) -> str:
+        return "Machines"
+
+    def ask(self, state: WorkflowState) -> Question:
+        if not state.is_formed:
+            return self.question
+        if self.form.display or state.new_nodes:
+            return Question("Which machines will join the cluster?", "Nothing changes until you approve the rollout.")
+        return Question("Do you want to add, change or remove a node?")
+
+    @property
+    def is_typing(self) -> bool:
+        return self.form.has_focus_within
+
+    @property
+    def _has_new_values(self) -> bool:
+        """True if the form has something that the table lacks."""
+        return self.form.display and self.form.fields.values != self._submitted
+
+    def on_input_changed(self) -> None:
+        self._login_error = ""
+        self.console.render_now()
+
+    def on_checkbox_changed(self) -> None:
+        self.console.render_now()
+
+    def on_form_fields_submitted(self) -> None:
+        self.press("enter")
 
     def update_content(self) -> None:
+        self.form.fit_into(self.last_size.height)
         super().update_content()
         state = self.state
         if state.busy or (state.is_formed and not state.new_nodes) or not self.row_list.rows:
@@ -174,9 +114,19 @@ class NodesPane(WizardPage):
         self._failed = failed
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> list[Row]:
-        return render_nodes(state, context)
+        if not self._has_new_values or state.busy:
+            return render_nodes(state, context)
+        new = context.text(self._login_error, first=mark("needs")) if self._login_error else []
+        has_others = not set(state.node_names) <= set(self._added)
+        return sections(new or self.form.render_preview(context), render_nodes(state, context) if has_others else [])
 
     def key_bindings(self, state: WorkflowState) -> tuple[KeyBinding, ...]:
+        if self.is_typing:
+            next_field = partial(self.form.fields.action_move, 1)
+            return (
+                KeyBinding("escape", "close the form", self._close_form),
+                KeyBinding("tab", "next field, or complete a path", next_field),
+            )
         reason = self.console.refusal()
         node = next((node for node in state.cluster.nodes if node.name == self.selected), None)
         no_node = ""
@@ -193,7 +143,7 @@ class NodesPane(WizardPage):
         dead = "remove a node that is permanently down; shows the plan first"
         without = "continue without the selected node, or include all nodes again"
         return (
-            KeyBinding("a", "add nodes", self._add_node, disabled_reason=reason),
+            KeyBinding("a", "add nodes", self._open_form, disabled_reason=reason),
             self.discover_key("" if state.nodes else no_node),
             key("e", "edit", self._change_node, "edit the ssh settings of the selected node"),
             key("x", "remove", self._remove_node, remove),
@@ -205,9 +155,11 @@ class NodesPane(WizardPage):
     # Enter
 
     def enter_key(self) -> KeyBinding:
+        if self._has_new_values:
+            return KeyBinding("enter", "connect", self._submit, disabled_reason=self.console.refusal())
         if not self.state.nodes:
-            return KeyBinding("enter", "add nodes", self._add_node, disabled_reason=self.console.refusal())
-        if changes := _mixed_up_hosts(self.state):
+            return KeyBinding("enter", "add nodes", self._open_form, disabled_reason=self.console.refusal())
+        if changes := mixed_up_hosts(self.state):
             exchange = partial(self._exchange_hosts, changes)
             return KeyBinding("enter", "exchange hosts", exchange, disabled_reason=self.console.refusal())
         key = super().enter_key()
@@ -216,17 +168,15 @@ class NodesPane(WizardPage):
         return key
 
     def run_main_action(self, action: NextAction) -> None:
-        may_continue = action.kind in (NextActionKind.DISCOVER, NextActionKind.USE_SUDO, NextActionKind.NEXT)
-        if may_continue and not self.console.refusal() and not self.state.is_formed:
-            if action.kind is NextActionKind.USE_SUDO:
-                self.workflow.edit.set_login(sudo=True)
-            self.start(partial(self._continue, reconnects=action.kind is not NextActionKind.NEXT))
+        self.take_focus()
+        if action.kind is NextActionKind.NEXT and not self.console.refusal() and not self.state.is_formed:
+            self.start(self._continue)
         else:
             super().run_main_action(action)
 
-    async def _continue(self, *, reconnects: bool = False, asks_for_names: bool = True) -> None:
-        """Connect if necessary. Go to the next step once all nodes have names and corosync.conf lists them."""
-        if reconnects or self.action().kind is NextActionKind.DISCOVER:
+    async def _continue(self, *, asks_for_names: bool = True) -> None:
+        """Go to the next step once all nodes have names and corosync.conf lists them."""
+        if self.action().kind is NextActionKind.DISCOVER:  # a renamed node has no facts yet
             await self.workflow.nodes.discover(again=True)
         await self.workflow.evaluated()
         action = self.action()
@@ -282,62 +232,89 @@ class NodesPane(WizardPage):
 
     # Adding, editing and removing
 
-    def _add_node(
-        self, draft: Mapping[str, str] | None = None, failure: NodeUnreachableError | HostKeyError | None = None
-    ) -> None:
-        def save(listed: NodeList) -> None:
-            self._save_new(listed, dialog.form.values)
-
+    def _open_form(self) -> None:
+        """Show the form, with the last node's login. Values that were not submitted are still there."""
         nodes = self.state.cluster.nodes
-        dialog = NodeListForm(save, like=nodes[-1] if nodes else None, draft=draft)
-        if failure is not None:
-            dialog.show_failure(failure)
-        self.console.open_dialog(dialog)
+        is_used = self._submitted is not None or not self.form.fields.values[MACHINES]
+        if nodes and is_used:
+            self.form.fill({MACHINES: "", **ssh_values(nodes[-1].ssh)})
+        self._submitted = None
+        self._added = ()
+        self._edit_form()
 
-    def _save_new(self, listed: NodeList, typed: Mapping[str, str]) -> None:
+    def _edit_form(self) -> None:
+        self.form.display = True
+        self.form.fields.edit(MACHINES)
+
+    def _close_form(self) -> None:
+        self.take_focus()
+        self.form.display = False
+        self._added = ()
+
+    def _submit(self) -> None:
+        """Connect to the form's machines. They replace those that the form has added before."""
+        listed = self.form.read()
         state = self.state
         if state.is_formed or (is_cluster_running(state.conf, state.facts) and not _is_draft(state)):
-            self._typed = typed
-            self.start(self._propose_additions, listed, typed)
+            self.start(self._propose_additions, listed, self.form.fields.values)
             return
-        nodes = without_link_addresses(listed.entries)
+        self._save_new(without_link_addresses(listed.entries))
+        self._submitted = self.form.fields.values
+        self.take_focus()
+        self.console.discover()
+
+    def _save_new(self, nodes: Sequence[Node]) -> None:
         edit = self.workflow.edit
-        edit.add_node(*nodes)
+
+        def remove(names: Sequence[str]) -> None:
+            for name in names:
+                if name in self.state.node_names:
+                    edit.remove_node(name)
 
         def undo() -> None:
-            for node in nodes:
-                edit.remove_node(node.name)
+            remove(added)
+            self._close_form()
 
-        names = format_list([node.name for node in nodes], most=4)
-        self.console.push_undo(f"{names} {conjugate('was', nodes)} added", undo)
-        self.row_list.select(nodes[-1].name)
+        remove(self._added)
+        self._submitted = None
+        edit.add_node(*nodes)
+        self._added = added = [node.name for node in nodes]
+        self.console.push_undo(f"{format_list(added, most=4)} {conjugate('was', nodes)} added", undo)
 
     async def _propose_additions(self, listed: NodeList, typed: Mapping[str, str]) -> None:
         await self.workflow.until_idle()  # the console may have begun to refresh itself while the form was open
+        if self._added and self.state.member_edit is not None:
+            self.workflow.members.drop_proposal()
+        self._submitted = None
         try:
             await self.workflow.members.propose_additions(listed.entries)
         except (NodeUnreachableError, HostKeyError) as error:
             if not self.is_attached or not self.display:
                 raise
-            self.workflow.update(error="")  # the form shows it
-            self._add_node(typed, error)
+            self._login_error = describe_login_failure(error)
+            self.workflow.update(error="")  # the page shows it
             return
+        self._submitted = typed
+        self._added = self.state.member_edit.added if self.state.member_edit else ()
+        if self.is_typing:
+            self.take_focus()
         if self.state.is_proxmox and self.workflow.proxmox_join.is_needed:
+            self._close_form()
             await plan_and_confirm(self.console, partial(plan_join, self.console, listed.entries))
         elif self.state.member_edit is not None:
             await self.workflow.nodes.check_new_nodes()
-            stop = open_step_before(self.state, Step.ROLLOUT)
-            self.console.go_to_step(Step.ROLLOUT if stop is None else stop.step)
 
     def _change_node(self, node: Node) -> None:
         if _is_proposed(self.state, node):  # it is not in cluster.toml, so it is proposed again
-            self.workflow.members.drop_proposal()
-            self._add_node(self._typed)
+            self._added = (node.name,)
+        if node.name in self._added:
+            self._edit_form()
             return
         is_member = self.state.conf is not None and not _is_draft(self.state)
         self.console.open_dialog(EditNodeForm(partial(self._save_changed, node), node, is_member=is_member))
 
     def _replace_nodes(self, changes: Mapping[Node, Node], description: str) -> None:
+        self._close_form()  # it no longer describes the nodes
         edit = self.workflow.edit
         edit.replace_nodes({old.name: new for old, new in changes.items()})
         undo = partial(edit.replace_nodes, {new.name: old for old, new in changes.items()})
@@ -345,7 +322,7 @@ class NodesPane(WizardPage):
 
     def _exchange_hosts(self, changes: Mapping[Node, Node]) -> None:
         self._replace_nodes(changes, "the hosts were exchanged")
-        self.start(partial(self._continue, reconnects=True))
+        self.console.discover()
 
     def _save_changed(self, old: Node, new: Node, is_for_all: bool) -> None:
         workflow = self.workflow
@@ -363,6 +340,7 @@ class NodesPane(WizardPage):
 
     def _remove_node(self, node: Node) -> None:
         if _is_proposed(self.state, node):
+            self._close_form()
             self.workflow.members.drop_proposal()
             self.console.show_message("Discarded the proposed change. No file was written.")
             return
@@ -371,6 +349,7 @@ class NodesPane(WizardPage):
             return
 
         def remove() -> None:
+            self._close_form()
             self.workflow.edit.remove_node(node.name)
             self.console.push_undo(f"{node.name} was removed", partial(self.workflow.edit.add_node, node))
 

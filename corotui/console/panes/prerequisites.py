@@ -2,58 +2,71 @@
 
 from collections.abc import Sequence
 
-from corotui.cluster.finding import Severity, by_severity
-from corotui.cluster.gaps import describe_gaps
+from corotui.cluster.finding import Finding, Severity
 from corotui.console.keys import KeyBinding
-from corotui.console.render.findings import render_findings
-from corotui.console.render.layout import RenderContext, Row, sections
-from corotui.console.render.prerequisites import render_checks
-from corotui.console.render.progress import render_progress
+from corotui.console.render.layout import RenderContext, Row
+from corotui.console.render.prerequisites import render_checks, render_reasons, setup_findings
 from corotui.console.wizard.head import Question
 from corotui.console.wizard.page import WizardPage
-from corotui.workflow.state import ProgressKind, Step, WorkflowState
+from corotui.setup.prerequisites.table import PREREQUISITES, Prerequisite
+from corotui.workflow.state import Step, WorkflowState
 
 
-def render_prerequisites(state: WorkflowState, context: RenderContext, *, shows_notes: bool = False) -> list[Row]:
-    """Return the table of checks and its problems, or else the running fix."""
-    if not state.nodes:
-        return context.note("There are no nodes yet. Add one in the Nodes step.")
-    findings = by_severity((*state.findings_of(Step.NODES), *state.findings_of(Step.PREREQUISITES)))
-    if not shows_notes:
-        findings = tuple(finding for finding in findings if finding.severity is not Severity.INFO)
-    fix: list[Row] = []
-    progress = state.progress
-    if progress is not None and progress.kind is ProgressKind.FIX:
-        if progress.running:
-            return render_progress(progress, context)
-        if progress.error and any(finding.chosen_remedies for finding in findings):
-            fix = render_progress(progress, context)
-    gaps = context.note(*describe_gaps(gap for facts in state.facts.values() for gap in facts.gaps))
-    return sections(fix, render_checks(state, context), render_findings(findings, context), gaps)
+def _check_of(finding: Finding) -> Prerequisite | None:
+    return next((check for check in PREREQUISITES if finding.code in check.codes), None)
 
 
 class PrerequisitesPane(WizardPage):
     """Shows each check for each node. Enter fixes the errors on all nodes, and `f` the selected problem."""
 
     step = Step.PREREQUISITES
-    question = Question("Are the machines ready?", "corosync rarely logs why it cannot start, so corotui checks first.")
-    page_keys = ("f", "v", "r")
-    _shows_notes = False
+    question = Question("Are the machines ready?", "Select a check to see why it matters, and how to fix it.")
+    page_keys = ("r", "v", "f")
+    _shows_all = False
+    _worst: object = None
+
+    def update_content(self) -> None:
+        """Render the page. The cursor goes to a new problem, so that its reason is in view."""
+        super().update_content()
+        problems = [found for found in setup_findings(self.state) if found.severity is not Severity.INFO]
+        worst = problems[0].key if problems else None
+        if worst != self._worst and self.row_list.rows and not self.state.busy:
+            self._worst = worst
+            self.select(worst)
+
+    def select(self, about: object) -> None:
+        for finding in setup_findings(self.state):
+            if finding.key == about and (check := _check_of(finding)):
+                self.row_list.select(check.title)
+
+    @property
+    def _check(self) -> Prerequisite | None:
+        """The check whose results are shown, or None for all."""
+        if self._shows_all:
+            return None
+        return next((check for check in PREREQUISITES if check.title == self.row_list.selected), None)
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
-        return render_prerequisites(state, context, shows_notes=self._shows_notes)
+        if not state.nodes:
+            return context.note("There are no nodes yet. Add one in the Nodes step.")
+        return render_checks(state, context)
+
+    def evidence_title(self) -> str:
+        check = self._check
+        return "All results" if check is None else check.title[0].upper() + check.title[1:]
+
+    def render_evidence(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
+        return render_reasons(state, self._check, context) if state.nodes else ()
 
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
         findings = state.findings_of(self.step)
-        has_notes = any(finding.severity is Severity.INFO for finding in findings)
-        label = "hide notes" if self._shows_notes else "notes"
-        no_notes = "" if has_notes else "There are no notes."
+        label = "selected check" if self._shows_all else "all results"
         return (
             self.fix_key(findings),
             self.commands_key(findings),
             self.discover_key(),
-            KeyBinding("o", label, self._toggle_notes, "show or hide the notes on passed checks", no_notes),
+            KeyBinding("o", label, self._toggle_all, "show the results of all checks, or of the selected one"),
         )
 
-    def _toggle_notes(self) -> None:
-        self._shows_notes = not self._shows_notes
+    def _toggle_all(self) -> None:
+        self._shows_all = not self._shows_all

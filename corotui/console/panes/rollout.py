@@ -16,45 +16,45 @@ from corotui.console.dialogs.base import Sheet
 from corotui.console.keys import KeyBinding
 from corotui.console.panes.base import why_not_interrupted
 from corotui.console.render.impact import render_plan_text
-from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, mark, sections
-from corotui.console.render.progress import render_progress
+from corotui.console.render.layout import RenderContext, Row, StyledLine, mark, sections
+from corotui.console.render.picture.draw import draw_ring
+from corotui.console.render.progress import render_progress, render_steps
 from corotui.console.render.reboot import render_interruption, render_reboot
+from corotui.console.render.ring import as_planned
 from corotui.console.wizard.head import Question
 from corotui.console.wizard.page import WizardPage
 from corotui.engine.approve.plan_text import PlanText, describe_plan
 from corotui.engine.nodes.new_nodes import ManualStep
 from corotui.engine.nodes.node_plan import ABSENT, KeyAction, NodePlan
 from corotui.engine.record.journal import COMMIT, LEAVE, TEST, UNDO, RunState
+from corotui.engine.status import RolloutStatus
+from corotui.monitor.ring_shape import ring_shape
+from corotui.workflow.next_action import NextAction, NextActionKind
 from corotui.workflow.setup_errors import setup_notes
 from corotui.workflow.state import Progress, RebootStatus, Step, StepStatus, WorkflowState
 from corotui.workflow.step_status import open_step_before
 lazy from corotui.workflow.pull import UNSAVED_EDIT, DifferentFilesError, PullPlan
 
-_LIVE_LINES = 40  # log lines shown beside the progress
+_DETAIL_LINES = 4  # lines below the table of a running change
 _OUTPUT_LINES = 5  # lines of a reboot's failed command
-_ACTIVE_STATES = (ProgressState.FAILED, ProgressState.RUNNING, ProgressState.WAITING)
 
 
-def render_rollout(state: WorkflowState, context: RenderContext, log: Sequence[LogEntry] = ()) -> list[Row]:
-    """Return the rows of the Rollout step.
-
-    A wide screen shows the active node's log beside the progress, and the diff beside the plan.
-    """
+def render_rollout(state: WorkflowState, context: RenderContext) -> list[Row]:
+    """Return the plan of the Rollout step, its progress or its result."""
     progress = state.progress_of(Step.ROLLOUT)
     plan = state.plan
     if state.reboot is not None:
         return _render_reboot(state.reboot, context)
     if progress is not None and progress.running:
-        under_way = partial(_render_progress, progress)
-        if context.width < WIDE:
-            return under_way(context)
-        return context.side_by_side(under_way, partial(_render_live_log, progress, log))
+        return _render_progress(progress, context)
     above = sections(
         _render_interrupted(state, context) if state.recoverable else [],
         [] if progress is None else _render_result(progress, state, context),
         _render_manual_steps(state.outcome.manual_steps if state.outcome else (), context),
         _render_members(state, context),
     )
+    if has_succeeded(state):
+        return above
     if state.conf is not None and (earlier := open_step_before(state, Step.ROLLOUT)):
         return sections(above, _render_open_step(earlier, context))
     if plan is None:
@@ -65,7 +65,17 @@ def render_rollout(state: WorkflowState, context: RenderContext, log: Sequence[L
             text = "Creating the plan."
         return sections(above, [] if state.recoverable else context.text(text))
     noted = replace(plan, warnings=(*setup_notes(state), *plan.warnings))
-    return sections(above, context.side_by_side(partial(render_plan, noted), partial(render_diffs, plan)))
+    return sections(above, render_plan(noted, context), render_diffs(plan, context))
+
+
+def has_succeeded(state: WorkflowState) -> bool:
+    """True if the page has the result of a change that has worked, and no further change is planned."""
+    progress = state.progress_of(Step.ROLLOUT)
+    outcome = state.outcome
+    if progress is None or progress.running or progress.error or outcome is None or state.recoverable:
+        return False
+    is_settled = state.member_edit is None and (state.plan is None or state.plan.is_empty)
+    return outcome.status is RolloutStatus.DONE and not outcome.has_failed and is_settled
 
 
 def _render_open_step(earlier: StepStatus, context: RenderContext) -> list[Row]:
@@ -186,7 +196,8 @@ def render_diff(lines: Sequence[str]) -> list[Row]:
 def _render_result(progress: Progress, state: WorkflowState, context: RenderContext) -> list[Row]:
     """Return an ended change. A failure comes first, with the next key, so that it is in view on a small screen."""
     if not progress.error:
-        return _render_progress(progress, context)
+        result = context.text(state.outcome.what, first=mark("done")) if state.outcome and has_succeeded(state) else []
+        return sections(result, _render_progress(progress, context))
     rows = context.text(progress.error, style="broken", first=mark("failed"))
     if not state.recoverable:
         is_unchecked = open_step_before(state, Step.ROLLOUT) is not None
@@ -235,13 +246,12 @@ def _describe_other_process(progress: Progress) -> str:
     return ""  # it was interrupted, which the page shows separately
 
 
-def _render_live_log(progress: Progress, log: Sequence[LogEntry], context: RenderContext) -> list[Row]:
+def _render_live_log(progress: Progress, log: Sequence[LogEntry], most: int, context: RenderContext) -> list[Row]:
     cells = [(cell, node) for step in progress.cells.values() for node, cell in step.items() if node]
-    node = next((node for state in _ACTIVE_STATES for cell, node in cells if cell.state is state), "")
     began = min((cell.since for cell, _ in cells if cell.since is not None), default=context.now)
-    own = [entry for entry in log if entry.timestamp >= began and (not node or node in entry.nodes)]
-    rows = render_log(own[-_LIVE_LINES:], context, len(progress.nodes))
-    return [*context.note(f"log of {node or 'all nodes'}"), *(rows or context.note("No output yet."))]
+    own = [entry for entry in log if entry.timestamp >= began]
+    rows = render_log(own[-most:], context, len(progress.nodes)) if most > 0 else []
+    return [Row(context.rule("Log")), *(Row(row.line) for row in rows)] if rows else []
 
 
 def describe_changes(progress: Progress) -> str:
@@ -286,19 +296,93 @@ class RolloutPane(WizardPage):
     """Shows the plan. Enter runs it after a confirmation, and Esc stops it at the next safe point."""
 
     step = Step.ROLLOUT
-    question = Question(
-        "Roll out this plan?", "The files go to all nodes or to none. If a step fails, all are rolled back."
-    )
+    question = Question("Roll out this plan?", "Nothing changes until you have confirmed it.")
     page_keys = ("v", "r")
 
+    _was_set_up = False
+    """True if the last rollout from this page has brought new nodes or Pacemaker."""
+
+    _seen_outcome: object = None
+
     def activate(self) -> None:
+        if self._seen_outcome is not None and self.state.outcome is self._seen_outcome:
+            self.workflow.rollout.dismiss_result()  # it would read as the result of the next change
         self.console.plan_if_needed()
+
+    def ask(self, state: WorkflowState) -> Question:
+        progress = state.progress_of(Step.ROLLOUT)
+        if progress is not None and progress.running:
+            return Question("The rollout is running.")
+        if state.recoverable:
+            return Question("A change was interrupted. How do you want to continue?")
+        if has_succeeded(state):
+            return Question("The rollout has succeeded.")
+        if progress is not None and progress.error:
+            return Question("The rollout has failed. How do you want to continue?")
+        if state.plan is not None and state.plan.is_empty:
+            return Question("There is nothing to roll out.")
+        return self.question
+
+    @property
+    def _running_change(self) -> Progress | None:
+        progress = self.state.progress_of(Step.ROLLOUT)
+        return progress if progress is not None and progress.running and self.state.reboot is None else None
+
+    @property
+    def wanted_lines(self) -> int:
+        """The details of a running change come and go. They get a fixed room, so that the ring stays in place."""
+        progress = self._running_change
+        if progress is None:
+            return super().wanted_lines
+        table = render_steps(progress, self.context_for(self.last_size.width))
+        return 1 + max(super().wanted_lines, len(table) + _DETAIL_LINES)  # 1: the bar
+
+    def update_content(self) -> None:
+        if self.display and has_succeeded(self.state):
+            self._seen_outcome = self.state.outcome
+        self.panel.show_progress(None if self._running_change is None else self._running_change.finished_share)
+        super().update_content()
+
+    def evidence_title(self) -> str:
+        return "Ring"
+
+    def render_evidence(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
+        """Return the ring while it changes and afterwards. Spare lines go to the log."""
+        progress = self._running_change
+        if progress is None and not has_succeeded(state):
+            return ()
+        rows = context.note("Waiting for the nodes to report.")
+        if state.ring is not None and state.ring.any_reachable:
+            lines = draw_ring(ring_shape(state.ring), context.width, self.evidence_height).lines
+            rows = [Row(line if progress is None else as_planned(line)) for line in lines]
+        if progress is None:
+            return rows
+        room = self.evidence_height - len(rows) - 2  # a gap and the log's title
+        return sections(rows, _render_live_log(progress, self.console.activity_log.entries, room, context))
+
+    def action(self) -> NextAction:
+        if has_succeeded(self.state):
+            return NextAction("Continue" if self._was_set_up else "Overview", NextActionKind.NEXT)
+        return super().action()
+
+    def run_main_action(self, action: NextAction) -> None:
+        state = self.state
+        has_pacemaker = any(facts.pacemaker_running for facts in state.facts.values())
+        if not has_succeeded(state):
+            self._was_set_up = state.needs_setup or (state.cluster.install.pacemaker and not has_pacemaker)
+            super().run_main_action(action)
+        elif not self._was_set_up:
+            self.console.go_to_step(Step.RING)
+        elif has_pacemaker:
+            self.console.go_to_step(Step.FENCING)
+        else:
+            self.console.show_done()
 
     def data_time(self, state: WorkflowState) -> float:
         return self.first_shown_at(state.plan)
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
-        return render_rollout(state, context, self.console.activity_log.entries)
+        return render_rollout(state, context)
 
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
         progress = state.rollout_progress

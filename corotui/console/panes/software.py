@@ -3,17 +3,27 @@
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
+from itertools import pairwise
 
 from textual.widget import Widget
+from textual.widgets import Checkbox
 
 from corotui.cluster.model import Install, InstallMethod
 from corotui.console.activity_log import LogEntry
 from corotui.console.changes import failure_in_software_pane
+from corotui.console.dialogs.checkbox import FormCheckbox
 from corotui.console.dialogs.source import ReleaseList, SourceForm, checksum_dialog
 from corotui.console.keys import KeyBinding
-from corotui.console.render.build import is_build
-from corotui.console.render.layout import BLANK_ROW, LazyRow, RenderContext, Row, faint
-from corotui.console.render.software import render_software, running_work, shown_findings
+from corotui.console.render.layout import LazyRow, RenderContext, Row, faint
+from corotui.console.render.software import (
+    METHODS,
+    is_choosing,
+    offered_versions,
+    render_consequences,
+    render_software,
+    running_work,
+    shown_findings,
+)
 from corotui.console.session import Session
 from corotui.console.widgets import RowList
 from corotui.console.wizard.head import Question
@@ -38,51 +48,85 @@ class SoftwarePane(WizardPage):
 
     def __init__(self, console: Session) -> None:
         super().__init__(console)
-        self._stages = RowList(focusable=False)  # stays in place while the log of a build scrolls
-        self._stages.display = False
+        self._pacemaker = FormCheckbox("Also install Pacemaker, which runs services and fences nodes", is_checked=False)
+        self._pacemaker.styles.margin = (0, 1)
         self._draft = ""  # the location of an archive whose checksum is not confirmed yet
+        self._offered: Sequence[str] = ()  # kept, because the nodes are asked only about the chosen method
+        self._marked: InstallMethod | None = None  # the choice to which the cursor was last moved
 
     def panel_parts(self) -> Sequence[Widget]:
-        return self._stages, self.row_list
+        return self.row_list, self._pacemaker
 
     # Rendering
 
+    def ask(self, state: WorkflowState) -> Question:
+        if running_work(state):
+            return Question("corotui is working on the nodes.", "You can visit the other pages meanwhile.")
+        if state.failed_install:
+            return Question("The installation has failed. How do you want to continue?")
+        return self.question
+
     @property
-    def _running_build(self) -> Progress | None:
-        progress = running_work(self.state)
-        return progress if progress is not None and is_build(progress) else None
+    def wanted_lines(self) -> int:
+        has_bar = running_work(self.state) is not None
+        return super().wanted_lines + self._pacemaker.display + has_bar
+
+    @property
+    def focus_order(self) -> Sequence[Widget]:
+        first, *others = super().focus_order
+        return (first, self._pacemaker, *others) if self._pacemaker.display else (first, *others)
+
+    @property
+    def filtered_list(self) -> RowList:
+        return self.evidence if self.evidence.follows else super().filtered_list
 
     def update_content(self) -> None:
-        is_building = self._running_build is not None
-        if is_building != self.row_list.follows:  # the cursor and the filter belong to the previous view
-            self.row_list.follows = is_building
-            self.row_list.set_filter("")
-            self.row_list.set_rows(())
-            self._stages.display = is_building
-        if is_building and self.last_size:
-            context = self.style_context.render_context(self.inner_size.width - 2)
-            rows = [*render_software(self.state, context), Row(context.rule("Log"))]
-            self._stages.styles.height = len(rows)
-            self._stages.set_rows(rows)
-        had_selection = self.selected is not None
+        state = self.state
+        install = state.cluster.install
+        work = running_work(state)
+        if (work is not None) != self.evidence.follows:  # the cursor and the filter belong to the previous view
+            self.evidence.follows = work is not None
+            self.evidence.set_filter("")
+            self.evidence.set_rows(())
+        self._offered = offered_versions(state) or self._offered
+        has_own = state.is_proxmox or (state.has_pacemaker and not install.pacemaker)
+        has_choice = is_choosing(state) and not has_own
+        if self._pacemaker.has_focus and not has_choice:
+            self.take_focus()
+        self._pacemaker.display = has_choice
+        self._pacemaker.set_checked(is_checked=install.pacemaker)
+        self.panel.show_progress(None if work is None else work.finished_share)
         super().update_content()
-        if not had_selection and isinstance(self.selected, InstallMethod):
-            self.row_list.select(self.state.cluster.install.method)
+        if not isinstance(self.row_list.selected, InstallMethod):
+            self._marked = None
+        elif self._marked is not install.method:
+            self._marked = install.method
+            self.row_list.select(install.method)
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
-        if build := self._running_build:
-            return [LazyRow(partial(faint, entry.text.expandtabs(4)), entry) for entry in self._output(build)]
-        rows = render_software(state, context)
+        return render_software(state, context, self._offered)
+
+    def evidence_title(self) -> str:
+        failure = self.state.failed_install
+        if running_work(self.state):
+            return "Log"
+        if failure is None:
+            return "This choice"
+        return f"End of the log of {failure.error.node}" if failure.error.node else "End of the log"
+
+    def render_evidence(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
+        if work := running_work(state):
+            rows = [LazyRow(partial(faint, entry.text.expandtabs(4)), entry) for entry in self._output(work)]
+            return rows or context.note("No output yet.")
         failure = state.failed_install
-        if failure is None or failure.progress is None or running_work(state):
-            return rows
+        if failure is None:
+            return render_consequences(state, context) if state.nodes else ()
+        if failure.progress is None:
+            return ()
         node = failure.error.node
         entries = [entry for entry in self._output(failure.progress) if entry.timestamp <= failure.at]
         lines = [entry.text.expandtabs(4) for entry in entries if not node or node in entry.nodes]
-        if lines:
-            title = f"End of the log of {node}" if node else "End of the log"
-            rows += [BLANK_ROW, Row(context.rule(title)), *context.note(*lines[-_FAILURE_LOG_LINES:])]
-        return rows
+        return context.note(*lines[-_FAILURE_LOG_LINES:])
 
     def _output(self, progress: Progress) -> list[LogEntry]:
         """Return the lines that the nodes have printed since the work began."""
@@ -95,9 +139,30 @@ class SoftwarePane(WizardPage):
 
     @property
     def selection_name(self) -> str:
-        return "Log" if self._running_build else super().selection_name
+        return "Log" if self.evidence.follows else super().selection_name
 
     # Keys
+
+    def on_row_list_moved(self) -> None:
+        """The choice follows the cursor. If it cannot change now, the cursor returns to it."""
+        method = self.row_list.selected
+        if isinstance(method, InstallMethod) and method is not self.state.cluster.install.method:
+            self._change(partial(self._use_method, method))
+            self._marked = None
+        super().on_row_list_moved()
+
+    def on_checkbox_changed(self, event: Checkbox.Changed) -> None:
+        self._change(partial(self._use_pacemaker, is_wanted=event.value))
+        self.console.render_now()
+
+    def _change(self, save: Callable[[], None]) -> None:
+        if reason := self.console.refusal():
+            self.console.refuse(reason, save)
+        else:
+            self.console.attempt(save)
+
+    def _use_pacemaker(self, *, is_wanted: bool) -> None:
+        self._save(replace(self.state.cluster.install, pacemaker=is_wanted))
 
     def enter_key(self) -> KeyBinding:
         key = super().enter_key()
@@ -128,18 +193,16 @@ class SoftwarePane(WizardPage):
         reason = self.console.refusal()
         install = state.cluster.install
         selected = self.selected
-        no_method = "" if isinstance(selected, InstallMethod) else "Select an installation method first."
-        if selected is install.method:
-            no_method = "This method is already chosen. Select another one first."
-        no_node = "" if selected in state.node_names else "Select a node first."
+        following = dict(pairwise(2 * list(METHODS)))[install.method]
+        no_node = "" if selected in state.node_names else "Press Tab, and select a node in the lower panel first."
         if install.method is not InstallMethod.SOURCE:
             no_node = "This key applies only to the source method. Choose that method first."
-        toggle_pacemaker = partial(self._save, replace(install, pacemaker=not install.pacemaker))
+        toggle_pacemaker = partial(self._use_pacemaker, is_wanted=not install.pacemaker)
         keys = [
             self.fix_key(shown_findings(state)),
-            KeyBinding("space", "choose", self._use_selected, "use the selected method", reason or no_method),
-            KeyBinding("c", "release", self._open_releases, "choose a release to build from source", reason),
-            KeyBinding("e", "archive", self._open_form, "enter an archive, its checksum or a mirror", reason),
+            KeyBinding("space", "next choice", partial(self._use_method, following), "use the next method", reason),
+            KeyBinding("c", "choose a release", self._open_releases, "choose a release to build from source", reason),
+            KeyBinding("e", "my archive", self._open_form, "enter an archive, its checksum or a mirror", reason),
             KeyBinding("B", "build here", self._build_on_selected, disabled_reason=reason or no_node),
             KeyBinding("P", "Pacemaker", toggle_pacemaker, disabled_reason=reason),
             self.commands_key(shown_findings(state)),
@@ -149,9 +212,6 @@ class SoftwarePane(WizardPage):
         if state.failed_install is not None and not state.busy:
             keys.append(KeyBinding("escape", "back", self._forget_failure, "go back to the choice"))
         return keys
-
-    def _use_selected(self) -> None:
-        self._use_method(InstallMethod(str(self.selected)))
 
     def _build_on_selected(self) -> None:
         self._save(replace(self.state.cluster.install, build_node=str(self.selected)))
@@ -166,7 +226,6 @@ class SoftwarePane(WizardPage):
     def _use_release(self, version: str) -> None:
         if version:
             self._save(replace(self.state.cluster.install, method=InstallMethod.SOURCE, version=version))
-            self.row_list.select(InstallMethod.SOURCE)
 
     def _open_releases(self) -> None:
         dialog = ReleaseList(self.state.cluster.install)

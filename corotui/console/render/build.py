@@ -11,7 +11,7 @@ from corotui.setup.source.releases import COMPONENTS
 from corotui.workflow.state import Progress, ProgressCell
 
 _LABELS = {ARCHIVES: "download", TOOLS: "build tools"}
-_PHASES = {"unpack": "unpacking", "configure": "configuring", "make": "compiling", "package": "packaging"}
+_PHASES = {"unpack": "unpack", "configure": "configure", "make": "compile", "package": "package"}
 _INSTALL_PHASES = {SEND: "uploading to", DRY_RUN: "dry run on", INSTALL: "installing on", VERIFY: "verifying on"}
 _LABEL_WIDTH = 17
 
@@ -48,11 +48,23 @@ def _describe(step: str, cell: ProgressCell, context: RenderContext) -> StyledLi
     if amount is None:
         return StyledLine(cell.detail)
     if step != ARCHIVES:
-        # make does not tell how much work is left, so the bar counts the finished stages.
-        return StyledLine(_bar(amount, context), f" {amount.done + 1}/{amount.total} {_PHASES[amount.phase]}")
+        return _render_phases(amount.phase)
     if not amount.total:
         return StyledLine(f"{format_size(amount.done)} received")
     return StyledLine(_bar(amount, context), f" {amount.done // 1000:,} of {amount.total // 1000:,} kB")
+
+
+def _render_phases(current: str) -> StyledLine:
+    """Return the phases of one component. make does not tell how much work is left, so they have no bar."""
+    parts = []
+    is_past = True
+    for phase, word in _PHASES.items():
+        if phase == current:
+            is_past = False
+            parts.append(StyledLine(mark("running"), (word, "strong"), "  "))
+        else:
+            parts.append(StyledLine(mark("done" if is_past else "todo"), faint(word), "  "))
+    return StyledLine(*parts)
 
 
 def _bar(amount: StepAdvanced, context: RenderContext) -> StyledLine:

@@ -1,33 +1,33 @@
-"""Renders the Network step: candidate links, their endpoints, and probe results."""
+"""Renders the Network step: the subnets to choose from, and the evidence for the choice."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 
 from corotui.cluster.finding import Finding, Severity
-from corotui.cluster.phrasing import format_count, format_latency, format_list
+from corotui.cluster.phrasing import format_count, format_latency
+from corotui.conf.document import parse
 from corotui.console.render.findings import render_findings
 from corotui.console.render.layout import (
+    EMPTY_LINE,
     GLYPHS,
-    WIDE,
     RenderContext,
     Row,
     StyledLine,
     faint,
-    item,
     mark,
     sections,
-    spread,
+    table_row,
 )
+from corotui.console.render.link_picture import draw_links, link_result
 from corotui.console.render.progress import render_progress
 from corotui.setup.network.causes import Cell as Pair
 from corotui.setup.network.causes import pairs_by_path
-from corotui.setup.network.model import Endpoint, LinkProposal
+from corotui.setup.network.model import LinkProposal
 from corotui.setup.network.probing.observations import Observations, PairObservation
-from corotui.stack.facts.interface_stack import format_speed
+from corotui.setup.source.oldest_release import release_for
 from corotui.workflow.state import ProgressKind, Step, WorkflowState
 from corotui.workflow.step_status import step_status
 
-_FEW_NODES = 5  # maximum number of nodes whose matrix fits beside the links on a wide screen
 _WIDE_CELL = 9
 _MAX_ROWS = 32
 """The maximum number of sending nodes shown in the probe results. Nodes with the worst results come first."""
@@ -35,42 +35,94 @@ _NAME_CODES = frozenset({"name-on-loopback", "name-unresolved", "name-wrong", "n
 _LOSS = 0.005  # smallest fraction of lost packets that is shown
 
 
-def render_network(state: WorkflowState, context: RenderContext, *, shows_names: bool = False) -> list[Row]:
-    """Return the selected links, the probe results, the other subnets, and the endpoints of each node.
+def render_network(state: WorkflowState, context: RenderContext) -> list[Row]:
+    """Return all subnets with their remarks, and their picture, for `corotui network`."""
+    subnets = []
+    for row, link in zip(render_subnets(state, context, has_reasons=False), state.known_links, strict=False):
+        subnets += [row, *_render_remarks(link, context, first="    ")]
+    used = state.selected_links
+    others = [link for link in state.known_links if link not in used.values()]
+    picture = draw_links(state.node_names, used, others, state.probe, context)
+    matrix = [] if state.probe is None else render_probe(state.probe.observations, context)
+    return sections(subnets or render_subnets(state, context), picture, _render_bindnetaddr(state, context), matrix)
+
+
+def render_subnets(state: WorkflowState, context: RenderContext, *, has_reasons: bool = True) -> list[Row]:
+    """Return a row with a checkbox for each subnet."""
+    if not state.known_links:
+        return context.text("No subnet is known yet. Connect to the nodes first.")
+    numbers = {link.network: number for number, link in state.selected_links.items()}
+    lines = [_render_cells(link, numbers.get(link.network), state) for link in state.known_links]
+    widths = [max(cell.width for cell in column) for column in zip(*lines, strict=True)]
+    rows = []
+    for link, cells in zip(state.known_links, lines, strict=True):
+        line = StyledLine(table_row(cells, widths), faint(f"  {link.reason}" if has_reasons else ""))
+        rows.append(Row(line.truncate(context.width), link.network))
+    return rows
+
+
+def _render_cells(link: LinkProposal, number: int | None, state: WorkflowState) -> list[StyledLine]:
+    box = StyledLine(faint("["), (" " if number is None else "x", "key"), faint("] "))
+    name = StyledLine(box, (str(link.network), "" if link.usable else "context"))
+    has = f"on {len(link.endpoints)} of {len(state.cluster.nodes)} nodes" if link.missing else "not usable"
+    if number is None:
+        return [name, EMPTY_LINE, faint("not used" if link.usable else has)]
+    result = link_result(number, state.probe)
+    status = StyledLine(mark(result.glyph), result.word) if link.usable else StyledLine(mark("failed"), has)
+    return [name, StyledLine((f"link {number}", "strong")), status]
+
+
+def render_evidence(
+    state: WorkflowState, selected: object, context: RenderContext, *, shows_names: bool = False
+) -> list[Row]:
+    """Return the picture of the links and of the selected subnet, the test's findings, and that subnet's remarks.
 
     Warnings about host names that corosync does not use are only counted, unless `shows_names` is true.
     """
-    probe = state.probe
-    if probe is not None and context.width >= WIDE and len(state.cluster.nodes) <= _FEW_NODES:
-        return context.side_by_side(
-            lambda narrower: _render_page(state, narrower, [], shows_names=shows_names),
-            lambda narrower: render_probe(probe.observations, narrower),
-        )
-    matrix = [] if probe is None else render_probe(probe.observations, context)
-    return _render_page(state, context, matrix, shows_names=shows_names)
+    used = state.selected_links
+    link = next((link for link in state.known_links if link.network == selected), None)
+    others = [] if link is None or link in used.values() else [link]
+    progress = state.progress
+    details = []
+    if progress is not None and progress.kind is ProgressKind.PROBE and progress.running:
+        details = render_progress(progress, context)
+    elif state.probe is not None and state.probe.causes:
+        details = render_probe(state.probe.observations, context)
+    return sections(
+        draw_links(state.node_names, used, others, state.probe, context),
+        _render_findings(state, context, shows_names=shows_names),
+        _render_bindnetaddr(state, context),
+        details,
+        [] if link is None else _render_remarks(link, context, first=f"{link.network}: "),
+    )
+
+
+def _render_remarks(link: LinkProposal, context: RenderContext, first: str) -> list[Row]:
+    remarks = "; ".join(filter(None, (link.reason, *link.notes)))
+    return context.note(remarks, first=faint(first)) if remarks else []
+
+
+def _render_bindnetaddr(state: WorkflowState, context: RenderContext) -> list[Row]:
+    """Show how bindnetaddr follows from an address and its mask, if the file has that option or will have it."""
+    conf = state.proposed_conf or state.conf
+    if conf is None:
+        is_needed = bool(state.facts) and release_for(state.facts, state.cluster.install).grammar == 1
+    else:
+        is_needed = any(section.option("bindnetaddr") for section in parse(conf).sections("totem.interface"))
+    lines = []
+    for number, link in state.selected_links.items() if is_needed else ():
+        end = next((end for end in link.endpoints if str(end.network.network_address) == link.bindnetaddr), None)
+        if end is not None:
+            mask = f"{end.network.netmask} (/{end.network.prefixlen})"
+            result = StyledLine("= ", (link.bindnetaddr, "strong"))
+            lines.append((faint(f"link {number}"), str(end.address), f"AND {mask}", result))
+    return context.table(("", "address", "    netmask", "  bindnetaddr"), lines) if lines else []
 
 
 def name_warnings(state: WorkflowState) -> list[Finding]:
     """Return the findings about the resolution of host names that corosync.conf does not use."""
     findings = state.findings_of(Step.NETWORK)
     return [finding for finding in findings if finding.code in _NAME_CODES and finding.severity is not Severity.ERROR]
-
-
-def _render_page(state: WorkflowState, context: RenderContext, matrix: list[Row], *, shows_names: bool) -> list[Row]:
-    progress = state.progress
-    if progress is not None and progress.kind is ProgressKind.PROBE and progress.running:
-        matrix = render_progress(progress, context)
-    used = state.selected_links
-    networks = {link.network for link in used.values()}
-    others = [link for link in state.known_links if link.network not in networks]
-    known = [row for number, link in used.items() for row in _render_link(link, number, state, context)]
-    return sections(
-        known if state.known_links else context.text("No subnet is known yet. Connect to the nodes first."),
-        _render_findings(state, context, shows_names=shows_names),
-        matrix,
-        [row for link in others for row in _render_link(link, None, state, context)],
-        _render_ends(used, context) if used else [],
-    )
 
 
 def _render_findings(state: WorkflowState, context: RenderContext, *, shows_names: bool) -> list[Row]:
@@ -90,81 +142,6 @@ def _render_findings(state: WorkflowState, context: RenderContext, *, shows_name
         )
         rows += context.note(text, first=StyledLine(" ", mark("info")))
     return rows
-
-
-def _link_glyph(number: int, state: WorkflowState) -> str:
-    """Return the glyph of a selected link. Only a link that has passed the probe gets a tick."""
-    probe = state.probe
-    if probe is None:
-        return "running"
-    if any(link == number for cause in probe.causes for link, _ in cause.paths):
-        return "needs"
-    if any(number in finding.links for finding in probe.degradations):
-        return "needs"
-    return "done" if number in probe.tested_links else "untested"
-
-
-def _render_link(link: LinkProposal, number: int | None, state: WorkflowState, context: RenderContext) -> list[Row]:
-    """Return the item for a link. `number` is its link number, or None if the link is not used."""
-    is_used = number is not None
-    has = f"{len(link.endpoints)} of {len(state.cluster.nodes)} nodes" if link.missing else "on all nodes"
-    head = f"Link {number}  " if is_used else ""
-    left = StyledLine((f"{head}{link.network}", "strong" if is_used else ""), (f"  {has}", "context"))
-    status = faint("usable" if link.usable else "not usable")
-    if number is not None and link.usable:
-        origin = "recommended"
-        if any(link.network == written.network for written in state.conf_links.values()):
-            origin = "in corosync.conf"
-        elif link.network in state.chosen_links:
-            origin = "chosen"
-        glyph = _link_glyph(number, state)
-        if glyph == "needs" and origin == "recommended":
-            origin = "has a fault"
-        status = StyledLine(mark(glyph), origin)
-    rows = [Row(spread(left, status, context.measure))]
-    if not is_used and link.shown_ends:
-        rows += context.note(_interfaces(link.shown_ends), first="  ")
-    if link.reason:
-        rows += context.text(link.reason, style="context" if link.usable else "", first="  ")
-    return item(link.network, rows, *(context.note(note, first="  ") for note in link.notes))
-
-
-def _interfaces(ends: Sequence[Endpoint]) -> str:
-    """Return the interfaces of an unused link, such as "eth1 on node1 and node2"."""
-    nodes: dict[str, list[str]] = {}
-    for end in ends:
-        nodes.setdefault(f"{end.interface}{f' ({end.state})' if end.fault else ''}", []).append(end.node)
-    return "; ".join(
-        f"{name} on {format_list(names) if len(names) < 5 else f'{len(names)} nodes'}" for name, names in nodes.items()
-    )
-
-
-def _render_ends(links: Mapping[int, LinkProposal], context: RenderContext) -> list[Row]:
-    """Return a table of each node's interface and address on each link, noting differences between nodes."""
-    columns = [{end.node: _render_end(end, link) for end in link.endpoints} for link in links.values()]
-    nodes = dict.fromkeys(node for column in columns for node in column)
-    heads = ["node", *(f"link {number}{_common(link)}" for number, link in links.items())]
-    none = StyledLine(GLYPHS["none"])
-    return context.table(heads, [(node, *(column.get(node, none) for column in columns)) for node in nodes], nodes)
-
-
-def _common(link: LinkProposal) -> str:
-    """Return the properties that all endpoints share, such as ", MTU 1500, 10 Gbit/s"."""
-    speeds = {end.speed for end in link.endpoints}
-    speed = next(iter(speeds)) if len(speeds) == 1 else None
-    mtu = f", MTU {next(iter(link.mtus))}" if len(link.mtus) == 1 else ""
-    return f"{mtu}{f', {format_speed(speed)}' if speed is not None else ''}"
-
-
-def _render_end(end: Endpoint, link: LinkProposal) -> StyledLine:
-    speeds = {other.speed for other in link.endpoints}
-    return StyledLine(
-        f"{end.interface} {end.address}",
-        (f"  {end.state}" if end.fault else "", "broken"),
-        (f"  MTU {end.mtu}" if len(link.mtus) > 1 and end.mtu is not None else "", "needs"),
-        (f"  {format_speed(end.speed)}" if len(speeds) > 1 and end.speed is not None else "", "context"),
-        (f"  {end.what}" if end.what else "", "context"),
-    )
 
 
 # Probe results

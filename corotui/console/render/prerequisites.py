@@ -2,11 +2,14 @@
 
 from typing import NamedTuple
 
-from corotui.cluster.finding import Severity, by_severity
-from corotui.console.render.layout import RenderContext, Row, StyledLine, mark
+from corotui.cluster.finding import Finding, Severity, by_severity
+from corotui.cluster.gaps import describe_gaps
+from corotui.console.render.findings import render_findings
+from corotui.console.render.layout import RenderContext, Row, StyledLine, mark, sections
+from corotui.console.render.progress import render_progress
 from corotui.setup.prerequisites.package_checks import PACKAGE_UNAVAILABLE
-from corotui.setup.prerequisites.table import PACKAGES, PREREQUISITES, Prerequisite
-from corotui.workflow.state import NodeStatus, Step, WorkflowState
+from corotui.setup.prerequisites.table import PACKAGES, PREREQUISITE_CODES, PREREQUISITES, Prerequisite
+from corotui.workflow.state import NodeStatus, ProgressKind, Step, WorkflowState
 
 _WORST_FIRST = ("error", "warning", "untested", "busy", "todo", "stale", "ok")
 _TITLE_WIDTH = max(len(check.title) for check in PREREQUISITES)
@@ -24,6 +27,12 @@ class PrerequisiteCell(NamedTuple):
         return _WORST_FIRST.index(self.glyph)
 
 
+def setup_findings(state: WorkflowState) -> list[Finding]:
+    """Return the problems and notes of the machines, the most severe first."""
+    findings = by_severity((*state.findings_of(Step.NODES), *state.findings_of(Step.PREREQUISITES)))
+    return [finding for finding in findings if finding.severity is not Severity.OK]
+
+
 def check_result(check: Prerequisite, node: NodeStatus, state: WorkflowState) -> PrerequisiteCell:
     """Return one cell of the table."""
     if node.connection.is_down:
@@ -32,8 +41,7 @@ def check_result(check: Prerequisite, node: NodeStatus, state: WorkflowState) ->
         return PrerequisiteCell("busy", "checking")
     if node.facts is None:
         return PrerequisiteCell("todo")
-    findings = check.select((*state.findings_of(Step.NODES), *state.findings_of(Step.PREREQUISITES)))
-    for finding in by_severity(findings):
+    for finding in check.select(setup_findings(state)):
         if finding.node == node.name and finding.severity in (Severity.ERROR, Severity.WARNING):
             is_unchecked = finding.code == PACKAGE_UNAVAILABLE and finding.severity is Severity.WARNING
             is_clear = finding.certain and not is_unchecked
@@ -57,7 +65,25 @@ def render_checks(state: WorkflowState, context: RenderContext) -> list[Row]:
     for index, check in enumerate(PREREQUISITES):
         cells = [StyledLine(mark(column[index].glyph), column[index].word) for column in columns.values()]
         lines.append([StyledLine(check.title), *cells])
-    return context.table(["", *columns], lines)
+    return context.table(["", *columns], lines, [check.title for check in PREREQUISITES])
+
+
+def render_reasons(state: WorkflowState, check: Prerequisite | None, context: RenderContext) -> list[Row]:
+    """Return the findings and fixes of one check, or of all with None. A running fix replaces them."""
+    findings = setup_findings(state)
+    fix: list[Row] = []
+    progress = state.progress
+    if progress is not None and progress.kind is ProgressKind.FIX:
+        if progress.running:
+            return render_progress(progress, context)
+        if progress.error and any(finding.chosen_remedies for finding in findings):
+            fix = render_progress(progress, context)
+    about = []
+    if check is not None:  # a finding without a row of its own is shown with every check
+        findings = [found for found in findings if found.code in check.codes or found.code not in PREREQUISITE_CODES]
+        about = context.note(check.about)
+    gaps = context.note(*describe_gaps(gap for facts in state.facts.values() for gap in facts.gaps))
+    return sections(fix, render_findings(findings, context), about, gaps) or context.note("There are no findings.")
 
 
 def _worst(results: tuple[PrerequisiteCell, ...]) -> PrerequisiteCell:

@@ -1,15 +1,18 @@
-"""Renders the choice of how corosync is installed, and the result of the installation."""
+"""Renders the choice of how corosync is installed, its consequences, and the result of the installation."""
+
+from collections.abc import Sequence
 
 from corotui.cluster.finding import Finding, Severity, by_severity
 from corotui.cluster.model import Install, InstallMethod
-from corotui.cluster.phrasing import format_count
+from corotui.cluster.phrasing import format_count, format_list
 from corotui.cluster.redaction import without_login
 from corotui.console.render.build import is_build, render_build
 from corotui.console.render.findings import render_findings, system_summary
+from corotui.console.render.labelled import LabelledText, render_entries
 from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, item, mark, sections
 from corotui.console.render.progress import render_progress, render_steps
 from corotui.errors import RefusedError, UsageError
-from corotui.setup.source.oldest_release import release_for
+from corotui.setup.source.build_user import USER
 from corotui.setup.source.releases import (
     Release,
     end_of_fixes,
@@ -22,10 +25,10 @@ from corotui.workflow.software import build_node, install_obstacle, why_not_buil
 from corotui.workflow.state import InstallFailure, Progress, ProgressKind, Step, WorkflowState
 
 _PROBLEMS = (Severity.ERROR, Severity.WARNING)
-_METHODS = {
-    InstallMethod.PACKAGE: "install the distribution's package",
-    InstallMethod.SOURCE: "build packages from the release archives",
-    InstallMethod.PRESENT: "use the installed corosync and install nothing",
+METHODS = {
+    InstallMethod.PACKAGE: "Install the distribution's package",
+    InstallMethod.SOURCE: "Build a release from source",
+    InstallMethod.PRESENT: "Keep what is installed",
 }
 
 
@@ -37,8 +40,26 @@ def running_work(state: WorkflowState) -> Progress | None:
     return None
 
 
-def render_software(state: WorkflowState, context: RenderContext) -> list[Row]:
-    """Return one of three views: the running work, the failed installation, or the choice."""
+def is_choosing(state: WorkflowState) -> bool:
+    """True unless an installation is running or has failed."""
+    return bool(state.nodes) and running_work(state) is None and state.failed_install is None
+
+
+def offered_versions(state: WorkflowState) -> list[str]:
+    """Return the versions of corosync that the nodes' package managers have offered."""
+    checks = [check for facts in state.facts.values() for check in facts.package_checks or ()]
+    return sorted({check.corosync_version for check in checks if check.corosync_version})
+
+
+def _installed_versions(state: WorkflowState) -> list[str]:
+    return sorted({facts.corosync.version for facts in state.facts.values() if facts.corosync.version})
+
+
+def render_software(state: WorkflowState, context: RenderContext, offered: Sequence[str] = ()) -> list[Row]:
+    """Return one of three views: the running work, the failed installation, or the choice.
+
+    `offered` are the versions of the distribution's package.
+    """
     if not state.nodes:
         return context.note("There are no nodes yet. Add one in the Nodes step.")
     if progress := running_work(state):
@@ -48,11 +69,35 @@ def render_software(state: WorkflowState, context: RenderContext) -> list[Row]:
         return sections(render_progress(progress, context), owner)
     if failure := state.failed_install:
         return _render_failure(failure, state, context)
-    methods = [row for method in _METHODS for row in _render_method(method, state, context)]
+    installed = format_list(_installed_versions(state))
+    is_complete = bool(state.facts) and not state.nodes_without_corosync
+    versions = {
+        InstallMethod.PACKAGE: format_list(offered) or ("nothing is missing" if is_complete else "version not known"),
+        InstallMethod.SOURCE: version_to_build(state.cluster.install),
+        InstallMethod.PRESENT: installed or ("nothing is installed" if state.facts else "version not known"),
+    }
+    width = max(map(len, METHODS.values())) + 3
+    rows = []
+    for method, text in METHODS.items():
+        is_chosen = method is state.cluster.install.method
+        button = StyledLine(faint("("), ("•" if is_chosen else " ", "key"), faint(") "))
+        label = StyledLine((text, "strong" if is_chosen else "")).pad(width)
+        rows.append(Row(StyledLine(button, label, (versions[method], "" if is_chosen else "context")), method))
+    return rows
+
+
+def render_consequences(state: WorkflowState, context: RenderContext) -> list[Row]:
+    """Return the problems of the chosen method, where its corosync comes from, and what each node has."""
+    method = state.cluster.install.method
+    entries = []
+    if method is InstallMethod.SOURCE:
+        entries = _describe_build(state)
+    elif method is InstallMethod.PACKAGE and state.nodes_to_install:
+        entries = _describe_package(state)
     return sections(
         _render_verdict(state, context),
         render_findings(shown_findings(state), context),
-        methods + _render_pacemaker(state, context),
+        render_entries(entries, context),
         _render_nodes(state, context),
     )
 
@@ -102,9 +147,10 @@ def _render_nodes(state: WorkflowState, context: RenderContext) -> list[Row]:
     is_source = state.cluster.install.method is InstallMethod.SOURCE
     changed = state.nodes_to_install
     builder = build_node(state) if is_source else ""
+    width = max(len("Features "), *(StyledLine(name).width + 2 for name in state.node_names))
     rows = []
     for status in state.nodes:
-        name = StyledLine("  ", (status.name, "strong"), "  ")
+        name = StyledLine((status.name, "strong"), "  ").pad(width)
         if status.connection.is_down:
             lines = context.text(status.error or "The node did not respond.", style="broken", first=name)
         elif status.facts is None:
@@ -121,35 +167,52 @@ def _render_nodes(state: WorkflowState, context: RenderContext) -> list[Row]:
     return rows
 
 
-def _render_method(method: InstallMethod, state: WorkflowState, context: RenderContext) -> list[Row]:
+def _describe_package(state: WorkflowState) -> list[LabelledText]:
+    systems = sorted({state.facts[name].os.short_name or "the system" for name in state.nodes_to_install})
+    entries = [
+        LabelledText("Origin", f"The repositories of {format_list(systems)}"),
+        LabelledText("Fixes", "Come with the updates of the system"),
+    ]
+    offered = offered_versions(state)
+    if len(offered) == 1:
+        entries += _describe_series(Release("corosync", offered[0], ""))
+    return entries
+
+
+def _describe_series(release: Release) -> list[LabelledText]:
+    series = read_manifest().series_of(release)
+    return [] if series is None else [LabelledText("Features", f"{series.features}. {series.description}")]
+
+
+def _describe_build(state: WorkflowState) -> list[LabelledText]:
     install = state.cluster.install
-    if install.method is not method:
-        return item(method, context.note(_METHODS[method], first=f"  {method.value:<8}  "))
-    first = StyledLine(mark("running"), (f"{method.value:<8}  ", "strong"))
-    if method is not InstallMethod.SOURCE:
-        return item(method, context.text(_METHODS[method], first=first))
     releases = _releases(install)[::-1]
-    indent = " " * first.width
-    rows = context.text(", ".join(release.label for release in releases), first=first)
-    for release in releases:
-        if release.sha256 and not release.evidence:
-            rows += context.note(without_login(release.urls[0]), first=indent)
-    if install.mirror:
-        rows += context.note(without_login(install.mirror), first=faint(f"{indent}mirror "))
+    corosync = releases[0]
     listed = [read_manifest().find(release.component, release.version) or release for release in releases]
-    if warning := end_of_fixes(releases[0]):
-        rows += context.text(warning, style="needs", first=indent)
-    if vulnerabilities := known_vulnerabilities(listed):
-        rows += context.text(vulnerabilities, style="needs", first=indent)
-    return item(method, rows)
+    warnings = filter(None, (end_of_fixes(corosync), known_vulnerabilities(listed)))
+    entries = [LabelledText("Risk", warning, "needs", glyph="needs") for warning in warnings]
+    entries += _describe_series(corosync)
+    builds = format_list([release.label for release in releases])
+    if state.nodes_to_install:
+        builds += f", on {build_node(state)}. The build tools and the user {USER} will stay there."
+    entries.append(LabelledText("Builds", builds))
+    if install.mirror:
+        entries.append(LabelledText("Mirror", without_login(install.mirror)))
+    own = [release for release in releases if release.sha256 and not release.evidence]
+    for release in own if corosync in own else (listed[0], *own):
+        entries += [LabelledText("Origin", without_login(url)) for url in release.urls[:1]]
+    entries.append(LabelledText("Checksum", checksum_source(corosync)))
+    return entries
 
 
-def _render_pacemaker(state: WorkflowState, context: RenderContext) -> list[Row]:
-    if state.cluster.install.pacemaker:
-        return context.text("with Pacemaker, which runs services and fences nodes", first=mark("done"))
-    if state.is_proxmox or state.has_pacemaker or release_for(state.facts, state.cluster.install).grammar == 1:
-        return []
-    return context.text("Press P to add Pacemaker, for services and fencing.", style="accent", first="  ")
+def checksum_source(release: Release) -> str:
+    """Return where the checksum of a release comes from."""
+    listed = read_manifest().find(release.component, release.version)
+    if not release.sha256:
+        return "none known; you will confirm it"
+    if listed is not None and listed.sha256 == release.sha256:
+        return listed.evidence
+    return "entered or confirmed by you"
 
 
 def _releases(install: Install) -> tuple[Release, ...]:

@@ -64,7 +64,10 @@ class WizardFrame:
             if not key.disabled_reason or (is_waiting and name in self._shown):
                 others.append(key)
         has_main = bool(main.label) and not self._console.stoppable
-        shown = self._buttons.show_page(main if has_main else None, bound.get("escape", back), others, width - 1)
+        back = bound.get("escape", back)
+        if back is not None and has_main and back.label == main.label:
+            back = None
+        shown = self._buttons.show_page(main if has_main else None, back, others, width - 1)
         self._page = page
         self._shown = {key.key for key in shown}
         return self._shown

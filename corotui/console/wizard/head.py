@@ -48,6 +48,8 @@ def _render_step(step: Step, state: StepState, *, is_current: bool, has_name: bo
     if is_current:
         return StyledLine(("[", "edge"), (name, "selected"), ("]", "edge"))
     glyph, style = GLYPHS[state]
+    if has_name and state is StepState.TODO:
+        return faint(name)
     return StyledLine((f"{glyph} {name}" if has_name else glyph, style))
 
 

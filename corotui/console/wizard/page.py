@@ -13,6 +13,7 @@ from corotui.console.render.layout import RenderContext, Row, plain_text
 from corotui.console.session import Session
 from corotui.console.widgets import RowList
 from corotui.console.wizard.head import Question
+from corotui.workflow.next_action import NextAction, NextActionKind
 from corotui.workflow.state import WorkflowState
 
 _MIN_EVIDENCE = 6  # lines with the border
@@ -48,6 +49,12 @@ class WizardPage(StepPane):
         """Return the key of the main button."""
         return self.enter_key()
 
+    def run_main_action(self, action: NextAction) -> None:
+        if action.kind is NextActionKind.NEXT and self.step is self.state.setup_steps[-1]:
+            self.console.show_done()
+        else:
+            super().run_main_action(action)
+
     def render_evidence(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
         """Return the rows of the lower panel. Without any, the upper panel fills the page."""
         return ()
@@ -56,15 +63,15 @@ class WizardPage(StepPane):
         return "Details"
 
     @property
-    def extra_lines(self) -> int:
-        """The lines that the upper panel needs besides its list."""
-        return 0
+    def wanted_lines(self) -> int:
+        """The lines that the upper panel needs inside its border."""
+        return len(self.row_list.rows)
 
     @property
     def evidence_height(self) -> int:
         """The lines inside the lower panel. The upper one is as high as its rows, but leaves a third of the page."""
         height = self.last_size.height
-        wanted = len(self.row_list.rows) + self.extra_lines + BORDERS
+        wanted = self.wanted_lines + BORDERS
         least = min(height // 2, max(_MIN_EVIDENCE, height // 3))
         return max(height - wanted, least) - BORDERS
 

@@ -26,6 +26,8 @@ class Prerequisite:
     """Returns a word for what a node has, or None if its facts do not allow the check."""
     codes: Mapping[str, str]
     """The codes of the check's findings, each with the word for a node that fails. A note has no word."""
+    about: str
+    """What the check requires, and why."""
 
     def select(self, findings: Iterable[Finding]) -> list[Finding]:
         """Return the findings that belong to this check."""
@@ -106,13 +108,35 @@ _PACKAGE_CODES = {
 }
 PACKAGES = "packages"
 PREREQUISITES = (
-    Prerequisite("system", _system, _SYSTEM_CODES),
-    Prerequisite("root access", _root, {NOT_ROOT: "none", "ssh-sessions": "ssh limit"}),
-    Prerequisite("no other cluster", _cluster, _CLUSTER_CODES),
-    Prerequisite("service", _service, _SERVICE_CODES),
-    Prerequisite(PACKAGES, _packages, _PACKAGE_CODES),
-    Prerequisite("disk space", _disks, {"disk-room": "low", "disk-read-only": "read-only"}),
-    Prerequisite("clock", _clock, {"clock-offset": "wrong", "clock-not-synchronised": "", "operator-clock": ""}),
-    Prerequisite("UDP ports", _ports, {"port-in-use": "in use"}),
+    Prerequisite("system", _system, _SYSTEM_CODES, "The system's tools must respond. It also decides the packages."),
+    Prerequisite(
+        "root access",
+        _root,
+        {NOT_ROOT: "none", "ssh-sessions": "ssh limit"},
+        "corotui needs root to install packages and to write /etc/corosync.",
+    ),
+    Prerequisite(
+        "no other cluster", _cluster, _CLUSTER_CODES, "A rollout would take a member away from its present cluster."
+    ),
+    Prerequisite("service", _service, _SERVICE_CODES, "The service manager must be able to start corosync."),
+    Prerequisite(
+        PACKAGES,
+        _packages,
+        _PACKAGE_CODES,
+        "Each node must be able to download and install the packages that it lacks.",
+    ),
+    Prerequisite(
+        "disk space",
+        _disks,
+        {"disk-room": "low", "disk-read-only": "read-only"},
+        "corosync exits if it cannot write its state, and it needs shared memory.",
+    ),
+    Prerequisite(
+        "clock",
+        _clock,
+        {"clock-offset": "wrong", "clock-not-synchronised": "", "operator-clock": ""},
+        "The logs of the nodes can be compared only if their clocks agree.",
+    ),
+    Prerequisite("UDP ports", _ports, {"port-in-use": "in use"}, "No other program may use the ports of corosync."),
 )
 PREREQUISITE_CODES = frozenset(code for check in PREREQUISITES for code in check.codes)

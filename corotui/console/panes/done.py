@@ -1,0 +1,92 @@
+"""The last page of the set-up. With Pacemaker, it leads on to the first address."""
+
+from collections.abc import Sequence
+from functools import partial
+
+from corotui.console.failover import failover_key
+from corotui.console.first_service import next_step_key, start_due_check, trial_keys
+from corotui.console.keys import KeyBinding
+from corotui.console.render.done import render_built
+from corotui.console.render.first_service import render_first_service
+from corotui.console.render.layout import RenderContext, Row, sections
+from corotui.console.render.picture.draw import draw_ring
+from corotui.console.wizard.head import Question
+from corotui.console.wizard.page import WizardPage
+from corotui.monitor.ring_shape import ring_shape
+from corotui.workflow.first_service import ServiceStage, service_stage
+from corotui.workflow.state import Step, WorkflowState
+from corotui.workflow.step_status import open_step_before
+
+_QUESTIONS = {
+    ServiceStage.NO_FENCING: "The cluster is running. Will you set up fencing now?",
+    ServiceStage.NO_ADDRESS: "The cluster is running. Which address will clients use?",
+    ServiceStage.NOT_MOVED: "The address is up. Does it move to another node?",
+    ServiceStage.CHECKING: "The address has moved. Do the other nodes reach it?",
+    ServiceStage.NOT_REACHED: "The address has moved. Do the other nodes reach it?",
+}
+
+
+class DonePane(WizardPage):
+    """Shows what was built and what may fail, with a button for each of the next tasks."""
+
+    step = Step.RING
+    heading = "Done"
+    page_keys = ("Z", "7", "a", "T")
+
+    def activate(self) -> None:
+        if self.state.conf is not None:
+            self.console.watch_ring()
+
+    def title(self) -> str:
+        return f"Cluster {self.state.cluster.name}"
+
+    def ask(self, state: WorkflowState) -> Question:
+        overview = self.console.overview
+        if not state.is_formed or overview is None:
+            return Question("The cluster is not running yet.")
+        stage = service_stage(state, self.style_context.now())
+        if stage in _QUESTIONS:
+            return Question(_QUESTIONS[stage])
+        if overview.troubles:
+            return Question("The cluster needs attention. The overview has the details.")
+        return Question("The cluster is ready. What do you want to do next?")
+
+    def update_content(self) -> None:
+        start_due_check(self.console, self.style_context.now())
+        super().update_content()
+
+    def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
+        overview = self.console.overview
+        if not state.is_formed or overview is None:
+            return context.note("This page will show what was built, and what may fail.")
+        step = render_first_service(state, context, is_readonly=self.console.readonly)
+        return sections(step, render_built(state, overview.troubles, context))
+
+    def evidence_title(self) -> str:
+        return "Ring"
+
+    def render_evidence(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
+        if state.ring is None or not state.is_formed:
+            return ()
+        return [Row(line) for line in draw_ring(ring_shape(state.ring), context.width, self.evidence_height).lines]
+
+    def enter_key(self) -> KeyBinding:
+        if not self.state.is_formed:
+            earlier = open_step_before(self.state, Step.ROLLOUT)
+            step = Step.ROLLOUT if earlier is None else earlier.step
+            return KeyBinding("enter", f"go to {step.title()}", partial(self.console.go_to_step, step))
+        watch = KeyBinding("enter", "overview", partial(self.console.go_to_step, Step.RING))
+        return next_step_key(self.console, self.style_context.now()) or watch
+
+    def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
+        if not state.is_formed:
+            return ()
+        console = self.console
+        about_add = "add a node to the cluster; shows the plan first"
+        fencing = "fencing" if state.has_pacemaker or state.is_proxmox else "add Pacemaker"
+        return (
+            *trial_keys(console, self.style_context.now()),
+            KeyBinding("7", fencing, partial(console.go_to_step, Step.FENCING), "set up and check fencing"),
+            KeyBinding("a", "add a node", console.add_node, about_add, console.refusal()),
+            failover_key(console),
+        )
