@@ -48,16 +48,13 @@ def rollout_dialog(console: Session, title: str, plan: Plan, lines: Sequence[str
     """Return the dialog for the plan that the Rollout step shows."""
     workflow = console.workflow
 
-    async def execute(approved: Approved[Plan]) -> None:
-        console.watch_ring()  # the page draws the ring as it forms
-        await workflow.rollout.execute(approved)
-
     async def move_resources() -> None:
         workflow.edit.set_plan_options(replace(workflow.state.plan_options, move_resources=True))
         await workflow.rollout.plan()
 
     on_move = partial(console.background.start, move_resources) if can_move(plan) else None
-    return PlanDialog(title, plan, execute, lines, (*setup_notes(workflow.state), *plan.warnings), on_move=on_move)
+    warnings = (*setup_notes(workflow.state), *plan.warnings)
+    return PlanDialog(title, plan, workflow.rollout.execute, lines, warnings, on_move=on_move)
 
 
 async def plan_rollout(console: Session, title: str) -> PlanDialog[Plan] | None:

@@ -9,7 +9,7 @@ from functools import cached_property, partial
 
 from corotui.changes.failover_test.record import read_failover
 from corotui.classes import dataclass
-from corotui.cluster.events import StepChanged
+from corotui.cluster.events import Purpose, StepChanged
 from corotui.directory.approvals import is_approved
 from corotui.directory.directory import Directory
 from corotui.engine.record.journal import STEPS, Journal, JournalEntry, RunRecord, is_in_progress
@@ -31,6 +31,7 @@ from corotui.monitor.journal_stream import follow_logs
 from corotui.monitor.model import LoggedLine, Ring, RingEvent, runs_only_default_conf
 from corotui.monitor.overview.model import are_services_unread
 from corotui.monitor.overview.nodes import overview_nodes
+from corotui.monitor.query import query_ring
 from corotui.monitor.services.checks import CheckTracker, CheckWatch
 from corotui.monitor.services.probes import ProbeWatch
 from corotui.monitor.services.query import OpenShell
@@ -57,6 +58,7 @@ from corotui.workflow.unasked_diagnosis import UnaskedDiagnosis
 
 _FIRST_SERVICES = 3.0  # seconds for which the logs of a gap wait for the first state of the services
 _MAX_EXPLAINED = 4  # failed actions whose logs are read for the details
+_SNAPSHOT_PAUSE = 0.5  # seconds
 _COLLECTION = 120.0  # seconds between two releases of memory
 _POLL_INTERVAL = 0.5  # seconds between two reads of the journal
 
@@ -286,6 +288,16 @@ class WatchedRing(Operations):
         async with aclosing(follow_logs(await self.shells.connections(), lambda: self.state.node_names)) as lines:
             async for line in lines:
                 yield line
+
+    async def snapshots(self) -> AsyncGenerator[Ring]:
+        """Yield the present state again and again, without events or history.
+
+        This is for a cluster that is forming: the monitor would report its first links as ones that have returned.
+        """
+        shells = await self.shells.open()
+        while True:
+            yield await query_ring(shells, self.expected_ring, purpose=Purpose.POLL)
+            await asyncio.sleep(_SNAPSHOT_PAUSE)
 
     async def watch(self) -> None:
         """Keep `state.ring` up to date and record the history, until cancelled or no node is left.

@@ -8,7 +8,6 @@ import pytest
 from corotui.changes.actions.requests import StandbyRequest
 from corotui.cluster.finding import PacemakerChange
 from corotui.console.dialogs.action_menu import ActionMenu
-from corotui.console.dialogs.node_form import NodeListForm
 from corotui.console.keymap.reader import read_keymap
 from corotui.console.keys import KeyScope
 from corotui.console.render.grid import GridItem
@@ -36,12 +35,12 @@ async def test_menu_offers_the_actions_of_the_selection_and_fits_80x24(subject: 
 
 
 async def test_menu_omits_an_action_that_does_not_apply_and_its_key_shows_why() -> None:
-    async with console(console_states.lacking()) as ui:
+    async with console(console_states.probed()) as ui:
         await ui.press("full_stop")
         assert not [key for key in ui.app.screen.offered if key.disabled_reason]
-        assert "notes" not in ui.text
+        assert "host names" not in ui.text
         await ui.press("o")
-        assert "There are no notes." in ui.text
+        assert "There are no warnings about host names." in ui.text
 
 
 async def test_readonly_menu_lists_no_change_and_gives_the_reason_once() -> None:
@@ -83,7 +82,7 @@ async def test_overview_opens_the_form_for_a_new_node() -> None:
     async with console(overviews.database()) as ui:
         await ui.press("full_stop", "a")
         await ui.settle()
-        assert isinstance(ui.app.screen, NodeListForm)
+        assert ui.pane.form.fields.focused_label == "machines"
 
 
 @pytest.mark.parametrize("keys", [("enter",), ("down", "up", "enter"), ("down", "f2")])

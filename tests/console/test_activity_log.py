@@ -60,7 +60,7 @@ async def test_enter_on_log_line_shows_its_explanation() -> None:
     async with console(console_states.lacking()) as ui:
         text = "start failed: corosync did not start: [MAIN  ] No valid name found for local host"
         ui.session.activity_log.add_event(Note(text=text, node="node1", at=NOW))
-        await ui.press("tab", "enter")
+        await ui.press("shift+tab", "enter")
         (explanation,) = explain_with_codes(text)
         assert explanation.message.describe()[0].split()[:6] == ui.words.partition("local host ")[2].split()[:6]
         assert "`uname -n`" in ui.words
@@ -81,7 +81,7 @@ async def test_enter_on_log_entry_shows_its_script() -> None:
         for number, script in enumerate(("echo one\n\techo two\n", "exit 3\n")):
             event = CommandStarted(node="node1", command="sh -s", run=number, at=NOW + number, script=script)
             ui.session.activity_log.add_event(event)
-        await ui.press("tab", "up", "enter")
+        await ui.press("shift+tab", "up", "enter")
         assert "    echo two" in ui.text
         assert "exit 3" not in ui.text
         await ui.press("escape")

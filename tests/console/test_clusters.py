@@ -10,6 +10,7 @@ from corotui.console.keymap.actions import CLUSTER_LIST
 from corotui.console.keys import Keymap
 from corotui.console.render.clusters import cluster_rows, summary_line
 from corotui.console.render.layout import RenderContext
+from corotui.console.session import Session
 from corotui.directory.directory import Directory
 from corotui.errors import WorkError
 from corotui.workflow.clusters import ClusterOverview
@@ -159,6 +160,8 @@ async def test_invalid_cluster_toml_is_reported_in_the_list(here: Path) -> None:
 
 async def test_empty_cluster_list_rejects_invalid_paths_and_creates_a_cluster_at_a_valid_one(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))  # hide the clusters of other tests
+    connected = []
+    monkeypatch.setattr(Session, "discover", lambda session: connected.append(session))
     async with cluster_list(tmp_path, (80, 16)) as ui:
         await ui.settle()
         assert "No clusters yet" in ui.text
@@ -168,8 +171,17 @@ async def test_empty_cluster_list_rejects_invalid_paths_and_creates_a_cluster_at
         assert "~nobody-here" in ui.app.screen.problem
         await ui.press(*["backspace"] * 20)
         await ui.press("d", "b", "enter")
+        assert ui.app.screen.form.fields.focused_label == "machines"
+        assert not (tmp_path / "db").exists()
+        await ui.press(*"n[1-2]", "tab", *"admin", "enter")
+        await ui.until(lambda: connected)
         assert ui.opened == tmp_path / "db"
-    assert (tmp_path / "db/cluster.toml").exists()
+        assert ui.pane.form.fields.values["machines"] == "n[1-2]"
+    nodes = Directory.open(tmp_path / "db").read_cluster().nodes
+    assert [(node.host, node.ssh.user, node.ssh.sudo) for node in nodes] == [
+        ("n1", "admin", True),
+        ("n2", "admin", True),
+    ]
 
 
 @pytest.mark.parametrize("has_mouse", [False, True])

@@ -13,7 +13,7 @@ from tests.support.open_console import console
 
 def test_every_screen_has_a_help_topic() -> None:
     steps = [step.title() for step in SETUP_STEPS]
-    screens = ["Overview", "Details", "Logs", "Ring", "Doctor", "Review", "Failover test", "Incidents"]
+    screens = ["Done", "Overview", "Details", "Logs", "Ring", "Doctor", "Review", "Failover test", "Incidents"]
     assert [topic.title for topic in TOPICS] == ["Clusters", *steps, *screens]
 
 

@@ -12,8 +12,9 @@ from corotui.conf.document import parse
 from corotui.console.activity_log import ActivityLog, render_entry_text, render_log
 from corotui.console.app import print_event
 from corotui.console.background import BackgroundTasks
-from corotui.console.panes import configuration, doctor, nodes, prerequisites, rollout
-from corotui.console.render import network, software
+from corotui.console.panes import configuration, doctor
+from corotui.console.panes.rollout import nodes_by_conf
+from corotui.console.render import done, network, nodes, prerequisites, rollout, software
 from corotui.console.render.details import render_node_details
 from corotui.console.render.grid import render_grid
 from corotui.console.render.header import render_header
@@ -46,8 +47,12 @@ def rows_of(state: WorkflowState) -> list[Row]:
     context = STYLE.render_context(120)
     rows = [
         *nodes.render_nodes(state, context),
-        *prerequisites.render_prerequisites(state, context, shows_notes=True),
+        *prerequisites.render_checks(state, context),
+        *prerequisites.render_reasons(state, None, context),
         *software.render_software(state, context),
+        *(software.render_consequences(state, context) if state.nodes else ()),
+        *network.render_evidence(state, None, context),
+        *done.render_built(state, (), context),
         *network.render_network(state, context),
         *rollout.render_rollout(state, context),
         *(render_ring(state.ring, (), context) if state.ring else ()),
@@ -69,7 +74,7 @@ def rows_of(state: WorkflowState) -> list[Row]:
     if state.conf is not None:
         conf = state.conf + b"\ntotem {\n    " + HOSTILE.encode("utf-8", "replace") + b": x\n}\n"
         rows += configuration.render_diagnostics(check(parse(conf)), "f", context)
-        rows += configuration.render_differences(rollout.nodes_by_conf(state), conf, DEFAULT_RELEASE, context)
+        rows += configuration.render_differences(nodes_by_conf(state), conf, DEFAULT_RELEASE, context)
     return rows
 
 

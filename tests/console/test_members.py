@@ -52,7 +52,7 @@ async def test_fast_typing_fills_the_right_form_fields() -> None:
         await ui.press("a")
         await ui.press_at_once(*"10x", "backspace", "down", *"n1", "tab", "up", *"2", "enter")
         (node,) = [call[1] for call in ui.workflow.calls if call[0] == "add_node"]
-        assert (node.host, node.name) == ("10", "n12")
+        assert (node.host, node.ssh.user) == ("10", "ec2-usern12")
 
 
 async def test_rejected_node_name_stays_in_the_form() -> None:
@@ -70,17 +70,20 @@ async def test_pasted_lines_are_previewed_and_all_added() -> None:
     async with console(console_states.empty()) as ui:
         await ui.press("a")
         ui.app.post_message(Paste("127.0.0.1 localhost\r10.0.0.1 db1\r10.0.0.2\tdb2\r"))
-        await ui.press("down", "down", *"admin")
-        assert "db1=10.0.0.1, db2=10.0.0.2" in ui.words
+        await ui.press("down", *"admin")
+        assert "db1 admin@10.0.0.1 not connected db2 admin@10.0.0.2" in ui.words
         await ui.press("enter")
         added = [call[1] for call in ui.workflow.calls if call[0] == "add_node"]
-        assert added == [Node("db1", "10.0.0.1", Ssh("admin")), Node("db2", "10.0.0.2", Ssh("admin"))]
+        assert added == [
+            Node("db1", "10.0.0.1", Ssh("admin", sudo=True)),
+            Node("db2", "10.0.0.2", Ssh("admin", sudo=True)),
+        ]
 
 
 async def test_host_field_accepts_name_and_user() -> None:
     async with console(console_states.empty()) as ui:
         await ui.press("a", *"b=u@h", "enter")
-        assert ("add_node", Node("b", "h", Ssh("u"))) in ui.workflow.calls
+        assert ("add_node", Node("b", "h", Ssh("u", sudo=True))) in ui.workflow.calls
 
 
 async def test_edit_form_refuses_several_hosts() -> None:

@@ -8,7 +8,7 @@ from textual.events import Paste
 
 from corotui.cluster.events import Connection
 from corotui.cluster.model import Node
-from corotui.console.dialogs.node_form import NamesForm, NodeListForm
+from corotui.console.dialogs.node_form import NamesForm
 from corotui.errors import NodeUnreachableError
 from corotui.ssh.prompts import UnknownKey
 from corotui.workflow.state import NodeStatus, Step, WorkflowState
@@ -78,15 +78,15 @@ async def test_enter_exchanges_hosts_that_are_mixed_up() -> None:
         assert listed == [("node1", one), ("node2", three), ("node3", two)]
 
 
-async def test_failed_addition_to_a_running_cluster_reopens_the_form() -> None:
+async def test_failed_addition_to_a_running_cluster_keeps_the_form() -> None:
     async with console(replace(console_states.ring(), step=Step.NODES)) as ui:
         await ui.press("a", "n")
         ui.workflow.refuse = REFUSED
         await ui.press("enter")
-        await ui.until(lambda: isinstance(ui.app.screen, NodeListForm))
+        await ui.until(lambda: REFUSED.form_step in ui.words)
         assert "propose_additions" in ui.called
-        assert ui.app.screen.form.values["host"] == "n"
-        assert REFUSED.form_step in ui.words
+        assert ui.pane.form.fields.values["machines"] == "n"
+        assert ui.pane.is_typing
 
 
 async def test_accepting_all_host_keys_first_shows_each_of_them() -> None:

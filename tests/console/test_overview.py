@@ -17,6 +17,7 @@ from corotui.console.render.grid import FENCE_DEVICES, GridItem, render_cell
 from corotui.console.render.header import known_fencing, render_header
 from corotui.console.render.labelled import as_sentence
 from corotui.console.render.layout import RenderContext
+from corotui.console.render.problem import _leftover_entries
 from corotui.diagnosis.doctor.guidance import Guidance
 from corotui.diagnosis.review.model import TrialStatus
 from corotui.directory.directory import Directory
@@ -36,6 +37,7 @@ from corotui.stack.pacemaker.cib import FenceDevice
 from corotui.stack.pacemaker.cib_history import AgentOperation, OperationResult
 from corotui.stack.pacemaker.resource_config import Location
 from corotui.stack.pacemaker.scheduler_output import Inspection
+from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.status import Ban, Failure, Pacemaker, PacemakerStatus, QueryProblem
 from corotui.stack.pacemaker.values import INFINITY
 from corotui.workflow.fencing_stage import FencingStage
@@ -473,3 +475,12 @@ def test_header_begins_with_the_maintenance_mode_of_an_interrupted_change(is_on:
     header = render_header(replace(state, ring=replace(state.ring, change=change)), RenderContext(120, NOW))
     assert ("✗ maintenance mode is left on" in header.plain) is (is_on and not is_running)
     assert "pgsql has no primary" in header.plain
+
+
+def test_leftover_ban_of_a_disabled_service_is_no_problem() -> None:
+    ring = overviews.failed_group().ring
+    overview = make_overview(ring)
+    (banned,) = [row for row in overview.rows if any(row.leftovers.values())][:1]
+    context = RenderContext(80, NOW)
+    assert _leftover_entries(replace(overview, rows=(replace(banned, state=ServiceState.DOWN),)), context)
+    assert not _leftover_entries(replace(overview, rows=(replace(banned, state=ServiceState.DISABLED),)), context)

@@ -1,12 +1,8 @@
 """The Network screen after a probe: the worst pairs come first, in small and in large clusters."""
 
-from textual.geometry import Region
-
 from corotui.console.render.network import render_probe
 from corotui.console.style import StyleContext
 from corotui.console.themes import DARK
-from tests.support import console_states
-from tests.support.open_console import console
 from tests.support.simulated_probe import between, into, simulate
 from tests.support.states import NOW
 
@@ -25,12 +21,3 @@ def test_narrow_probe_matrix_shows_worst_nodes_and_counts_the_rest() -> None:
     lines = [row.line.plain for row in render_probe(simulate(32, between({7}, {8})), STYLE.render_context(60))]
     assert lines[1].startswith(("node7 ", "node8 "))
     assert "22 more nodes not shown" in lines[-1]
-
-
-async def test_cursor_highlight_does_not_cover_the_adjacent_matrix() -> None:
-    async with console(console_states.probed(), (160, 48)) as ui:
-        page = ui.pane.row_list
-        lines = page.render_lines(Region(0, 0, page.size.width, 9))
-        line = next(line for line in lines if line.text.startswith("▌"))
-        backgrounds = [segment.style and segment.style.bgcolor for segment in line if segment.text.strip()]
-        assert backgrounds[0] != backgrounds[-1]

@@ -11,8 +11,8 @@ from corotui.cluster.events import CommandOutput, ProgressState
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, PacemakerChange, Remedy, Risk, Severity
 from corotui.cluster.model import Install
 from corotui.console.dialogs.confirm import ConfirmDialog
-from corotui.console.panes.rollout import describe_changes, render_plan
 from corotui.console.render.layout import RenderContext
+from corotui.console.render.rollout import describe_changes, render_plan
 from corotui.diagnosis.doctor.guidance import Guidance
 from corotui.engine.approve.plan_text import describe_plan
 from corotui.engine.approve.refusal import Override, Refusal
@@ -83,9 +83,9 @@ async def test_ascii_mode_shows_only_ascii() -> None:
             assert ui.text.isascii(), ui.text
 
 
-async def test_narrow_terminals_show_the_step_in_the_title() -> None:
-    async with console(console_states.network(), (60, 20)) as ui:
-        assert "4/6 Network" in ui.text
+async def test_narrow_terminals_name_only_the_current_step() -> None:
+    async with console(console_states.network(), (50, 20)) as ui:
+        assert "✓ ✓ ✓ [Network] · · ·" in ui.text
         assert "Software" not in ui.text
 
 

@@ -9,8 +9,8 @@ from tests.support import console_states as states
 from tests.support.open_console import console
 
 
-async def test_commands_and_notes_are_shown_only_on_request():
-    note = Finding(Severity.INFO, "selinux-enforcing", "a-note", "node1", basis=SEEN)
+async def test_commands_and_the_notes_of_other_checks_are_shown_only_on_request():
+    note = Finding(Severity.INFO, "operator-clock", "a-note", "node1", basis=SEEN)
     async with console(replace(states.lacking(), findings_by_step={Step.PREREQUISITES: (*states.MISSING, note)})) as ui:
         assert "a-note" not in ui.text
         await ui.press("o")

@@ -97,7 +97,7 @@ async def test_log_scrolls_below_the_stages_and_failure_replaces_it() -> None:
         assert ("file48.lo" in ui.text, "file0.lo" in ui.text) == (True, False)
         await ui.press("home")
         assert "file0.lo" in ui.text
-        assert "3/4 compiling" in ui.text
+        assert "✓ configure  ▸ compile  · package" in ui.text
         await ui.press("end")
         ui.workflow.show(states.building("zstd.h is missing."))
         await ui.settle()

@@ -69,7 +69,7 @@ async def test_first_change_offers_to_save_and_then_continues(tmp_path: Path) ->
         assert files(tmp_path) == []
         await ui.press("e", "enter")
         await ui.until(lambda: isinstance(ui.app.screen, EditNodeForm))
-        await ui.press("tab", "tab", "tab", "space", "enter")
+        await ui.press("tab", "tab", "tab", "tab", "space", "enter")
         assert [node.ssh.sudo for node in Directory.open("db").read_cluster().nodes] == [True, False, False]
         await ui.press("colon", *"use sudo", "enter")
         assert [node.ssh.sudo for node in Directory.open("db").read_cluster().nodes] == [True, True, True]
@@ -92,7 +92,7 @@ async def test_fault_does_not_change_the_screen() -> None:
 
 async def test_space_switches_the_sudo_field_back_and_forth() -> None:
     async with console(console_states.fresh()) as ui:
-        await ui.press("e", "tab", "tab", "tab")
+        await ui.press("e", "tab", "tab", "tab", "tab")
         values = [ui.app.screen.form.values["sudo"]]
         for _ in range(2):
             await ui.press("space")

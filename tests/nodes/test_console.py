@@ -78,7 +78,7 @@ def test_setup_with_sudo_password_never_shows_or_stores_it(practice_factory: Pra
 def test_reopened_console_completes_setup_interrupted_by_lost_terminal(clean: Path, practice: PracticeCluster) -> None:
     with terminal(str(clean)) as ui:
         wait_for_first_screen(ui)
-        while "▸ Rollout" not in ui.screen.text:
+        while "[Rollout]" not in ui.screen.text:
             press_enter(ui)
         wait_until_idle(ui)  # a key that is pressed while the plan appears does not run
         ui.press("Enter")
@@ -87,7 +87,7 @@ def test_reopened_console_completes_setup_interrupted_by_lost_terminal(clean: Pa
         ui.wait_for("commit")
         ui.hang_up()
     with terminal(str(clean)) as ui:
-        assert ui.read(lambda: "▸ Rollout" in ui.screen.text or OVERVIEW in ui.screen.text), ui.screen.text
+        assert ui.read(lambda: "[Rollout]" in ui.screen.text or OVERVIEW in ui.screen.text), ui.screen.text
         wait_until_idle(ui)
         while OVERVIEW not in ui.screen.text:
             assert ui.presses < MOST_KEYS, ui.screen.text
@@ -99,13 +99,13 @@ def test_reopened_console_completes_setup_interrupted_by_lost_terminal(clean: Pa
 def test_console_reopens_at_the_step_where_it_was_closed(clean: Path) -> None:
     with terminal(str(clean)) as ui:
         wait_for_first_screen(ui)
-        while "▸ Network" not in ui.screen.text:
+        while "[Network]" not in ui.screen.text:
             press_enter(ui)
         ui.press("q")
         assert ui.end() == 0
     with terminal(str(clean)) as ui:
-        ui.wait_for("▸ Network")
-        ui.wait_for("on all nodes")
+        ui.wait_for("[Network]")
+        ui.wait_for("link 0")
         wait_until_idle(ui)
         assert "✓ Nodes" in ui.screen.text
 
@@ -113,14 +113,14 @@ def test_console_reopens_at_the_step_where_it_was_closed(clean: Path) -> None:
 def test_rollout_continues_after_quitting_the_console(clean: Path) -> None:
     with terminal(str(clean)) as ui:
         wait_for_first_screen(ui)
-        while "▸ Rollout" not in ui.screen.text:
+        while "[Rollout]" not in ui.screen.text:
             press_enter(ui)
         ui.wait_for("planned, as of")  # a key that is pressed during the planning does not run the plan
         wait_until_idle(ui)
         ui.press("Enter")
         ui.wait_for(PROMPT)
         ui.press("y")
-        ui.wait_for("Esc stop")
+        ui.wait_for("Esc Stop")
         ui.press("q")
         ui.wait_for("let it run")
         ui.press("r")
@@ -133,12 +133,12 @@ def test_stopping_rollout_before_the_commit_leaves_the_nodes_unchanged(clean: Pa
     before = fingerprint(practice)
     with gate(practice, "node3", Gated.CONFIG_TEST) as open_gate, terminal(str(clean)) as ui:
         wait_for_first_screen(ui)
-        while "▸ Rollout" not in ui.screen.text:
+        while "[Rollout]" not in ui.screen.text:
             press_enter(ui)
         ui.press("Enter")
         ui.wait_for(PROMPT)
         ui.press("y")
-        ui.wait_for("Esc stop")
+        ui.wait_for("Esc Stop")
         ui.press("Esc")
         ui.wait_for("next safe point")
         open_gate()
@@ -155,7 +155,7 @@ def test_console_marks_unreachable_node_and_connects_to_the_other_nodes(clean: P
             ui.wait_for("✗ no access", LONG)
             wait_until_idle(ui)
             assert ui.screen.text.count("● connected") == 2
-            assert "▸ Nodes" in ui.screen.text or "✗ Nodes" in ui.screen.text
+            assert "[Nodes]" in ui.screen.text
     finally:
         inside(practice, "node3", "systemctl start ssh 2>/dev/null || systemctl start sshd")
 

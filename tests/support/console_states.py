@@ -11,7 +11,9 @@ from corotui.cluster.model import Cluster, Install, InstallMethod
 from corotui.conf.document import parse
 from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.engine.nodes.node_plan import ConfAction, KeyAction, NodePlan, ServiceAction
+from corotui.engine.outcome import Outcome
 from corotui.engine.predict.impact import Impact, QuorumEffect, QuorumImpact, Rollback
+from corotui.engine.status import RolloutStatus
 from corotui.errors import WorkError
 from corotui.monitor.model import DeviceView, LinkView, NodeView, Ring
 from corotui.setup.network.probe_report import report_probe
@@ -269,6 +271,17 @@ def rolling(*, running: bool = True, error: str = "") -> WorkflowState:
     )
     busy = "rolling out to 3 nodes" if running else ""
     return replace(planned(), progress=progress, busy=busy, busy_since=NOW - 3 if running else None)
+
+
+def rolled_out() -> WorkflowState:
+    """Return the Rollout step after a first rollout that has succeeded."""
+    progress = rolling(running=False).progress
+    assert progress is not None
+    cells = {step: dict.fromkeys(NAMES, ProgressCell(ProgressState.DONE, seconds=0.1)) for step in progress.steps}
+    outcome = Outcome(RolloutStatus.DONE, "The cluster is quorate with 3 nodes.")
+    running = discovered("3.1.7", running=40).nodes
+    state = replace(ring(), step=Step.ROLLOUT, nodes=running, plan=None)
+    return replace(state, progress=replace(progress, cells=cells), outcome=outcome)
 
 
 def view(name: str, *, up: bool = True, age: float = 0.4, lost: tuple[str, ...] = ()) -> NodeView:

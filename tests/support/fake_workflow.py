@@ -38,7 +38,7 @@ from corotui.engine.outcome import Outcome
 from corotui.engine.requests import DEFAULT_OPTIONS, ConfRequest, PlanOptions, Request
 from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError, RefusedError
-from corotui.monitor.model import LoggedLine
+from corotui.monitor.model import LoggedLine, Ring
 from corotui.ssh.prompts import NonInteractive
 from corotui.stack.facts.model import IpNetwork
 from corotui.stack.pacemaker.fence_edit import FenceEdit
@@ -105,6 +105,7 @@ class FakeWorkflow(Workflow):
         self.gate: asyncio.Event | None = None
         self.has_unsaved_edit = False
         self.log: tuple[LoggedLine, ...] = ()
+        self.forming: tuple[Ring, ...] = ()
         self.logs = FakeLogs()
         self.service_plan = Plan("db", CONF, "", ())
         self.inspection = Inspection(NOW)
@@ -296,6 +297,11 @@ class FakeWorkflow(Workflow):
 
     async def follow(self) -> None:
         await self._work("follow")
+
+    async def snapshots(self) -> AsyncGenerator[Ring]:
+        for ring in self.forming:
+            yield ring
+        await asyncio.Event().wait()
 
     async def watch(self) -> None:
         await self._work("watch")

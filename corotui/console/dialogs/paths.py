@@ -29,8 +29,11 @@ def complete_path(text: str) -> str:
                 names.append(f"{entry.name}/" if entry.is_dir() else entry.name)
     if not names:
         return text
-    common = os.path.commonprefix(names)  # noqa: RUF071 - these are names, not paths
-    return folder + slash + common
+    first = min(names)
+    last = max(names)  # whatever these two share, all names share
+    while not last.startswith(first):
+        first = first[:-1]
+    return folder + slash + first
 
 
 class _PathSuggester(Suggester):

@@ -9,10 +9,9 @@ from corotui.console.keys import KeyBinding
 from corotui.console.render.done import render_built
 from corotui.console.render.first_service import render_first_service
 from corotui.console.render.layout import RenderContext, Row, sections
-from corotui.console.render.picture.draw import draw_ring
+from corotui.console.render.rollout import render_ring_picture
 from corotui.console.wizard.head import Question
 from corotui.console.wizard.page import WizardPage
-from corotui.monitor.ring_shape import ring_shape
 from corotui.workflow.first_service import ServiceStage, service_stage
 from corotui.workflow.state import Step, WorkflowState
 from corotui.workflow.step_status import open_step_before
@@ -66,9 +65,9 @@ class DonePane(WizardPage):
         return "Ring"
 
     def render_evidence(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
-        if state.ring is None or not state.is_formed:
+        if not state.is_formed:
             return ()
-        return [Row(line) for line in draw_ring(ring_shape(state.ring), context.width, self.evidence_height).lines]
+        return render_ring_picture(state.ring, context, self.evidence_height, is_changing=False)
 
     def enter_key(self) -> KeyBinding:
         if not self.state.is_formed:

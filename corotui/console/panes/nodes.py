@@ -65,8 +65,6 @@ class NodesPane(WizardPage):
             self._submitted = self.form.fields.values
             self._added = self.state.node_names
             self.console.discover()
-        elif not self.state.nodes and not self.console.readonly:
-            self._open_form()
         elif self._submitted is not None:
             self._close_form()
         self.console.render_now()
@@ -92,10 +90,10 @@ class NodesPane(WizardPage):
 
     def on_input_changed(self) -> None:
         self._login_error = ""
-        self.console.render_now()
+        self.console.request_frame()
 
     def on_checkbox_changed(self) -> None:
-        self.console.render_now()
+        self.console.request_frame()
 
     def on_form_fields_submitted(self) -> None:
         self.press("enter")

@@ -32,11 +32,16 @@ class PrerequisitesPane(WizardPage):
         worst = problems[0].key if problems else None
         if worst != self._worst and self.row_list.rows and not self.state.busy:
             self._worst = worst
-            self.select(worst)
+            self._select_check(worst)
 
     def select(self, about: object) -> None:
+        self._select_check(about)
+        self.update_content()
+        super().select(about)
+
+    def _select_check(self, finding_key: object) -> None:
         for finding in setup_findings(self.state):
-            if finding.key == about and (check := _check_of(finding)):
+            if finding.key == finding_key and (check := _check_of(finding)):
                 self.row_list.select(check.title)
 
     @property

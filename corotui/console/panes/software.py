@@ -67,8 +67,14 @@ class SoftwarePane(WizardPage):
         return self.question
 
     @property
+    def _share(self) -> float | None:
+        """How much of the running work is done. None for a single step, whose bar would stay empty until its end."""
+        work = running_work(self.state)
+        return work.finished_share if work is not None and len(work.steps) > 1 else None
+
+    @property
     def wanted_lines(self) -> int:
-        has_bar = running_work(self.state) is not None
+        has_bar = self._share is not None
         return super().wanted_lines + self._pacemaker.display + has_bar
 
     @property
@@ -80,6 +86,10 @@ class SoftwarePane(WizardPage):
     def filtered_list(self) -> RowList:
         return self.evidence if self.evidence.follows else super().filtered_list
 
+    def take_focus(self) -> None:
+        """While work is running, the keys scroll its log."""
+        (self.evidence if self.evidence.follows else self.row_list).focus()
+
     def update_content(self) -> None:
         state = self.state
         install = state.cluster.install
@@ -88,6 +98,9 @@ class SoftwarePane(WizardPage):
             self.evidence.follows = work is not None
             self.evidence.set_filter("")
             self.evidence.set_rows(())
+            if self.has_focus_within:
+                self.evidence_panel.display = True
+                self.take_focus()
         self._offered = offered_versions(state) or self._offered
         has_own = state.is_proxmox or (state.has_pacemaker and not install.pacemaker)
         has_choice = is_choosing(state) and not has_own
@@ -95,7 +108,7 @@ class SoftwarePane(WizardPage):
             self.take_focus()
         self._pacemaker.display = has_choice
         self._pacemaker.set_checked(is_checked=install.pacemaker)
-        self.panel.show_progress(None if work is None else work.finished_share)
+        self.panel.show_progress(self._share)
         super().update_content()
         if not isinstance(self.row_list.selected, InstallMethod):
             self._marked = None

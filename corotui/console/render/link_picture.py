@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from corotui.cluster.phrasing import format_latency
 from corotui.console.render.layout import RenderContext, Row, StyledLine, StyleName, faint, mark, sections
-from corotui.setup.network.causes import Scope, Symptom
+from corotui.setup.network.causes import Symptom
 from corotui.setup.network.model import Endpoint, LinkProposal
 from corotui.setup.network.probe_report import ProbeReport
 from corotui.stack.facts.interface_stack import format_speed
@@ -46,17 +46,13 @@ def link_result(number: int, probe: ProbeReport | None) -> LinkResult:
     if not causes:
         return LinkResult("done", "tested") if number in probe.tested_links else LinkResult("untested", "not tested")
     faulty: dict[str, str] = {}
-    is_general = False
     for cause in causes:  # the most severe first
         glyph = "needs" if cause.symptom in _DEGRADED else "failed"
-        if cause.node is not None:
-            faulty.setdefault(cause.node, glyph)
-        elif cause.region.scope in (Scope.LINK, Scope.SPLIT):
-            is_general = True
-        else:
-            for group in cause.region.groups:
-                faulty = dict.fromkeys(group, glyph) | faulty
+        names = [name for group in cause.region.groups for name in group]
+        faulty = dict.fromkeys([cause.node] if cause.node else names, glyph) | faulty
     worst = "needs" if causes[0].symptom in _DEGRADED else "failed"
+    # A fault that marks every node is drawn on the line instead.
+    is_general = all(end.node in faulty for end in probe.observations.ends)
     return LinkResult(worst, "has a fault", {} if is_general else faulty)
 
 

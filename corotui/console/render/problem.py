@@ -123,7 +123,7 @@ def _leftover_entries(overview: Overview, context: RenderContext) -> list[Labell
     """A ban can stop an instance without any failure, and so without a finding."""
     names = []
     for row in overview.rows:
-        if row.state is not ServiceState.UP:
+        if row.state not in (ServiceState.UP, ServiceState.DISABLED):
             names += [name for constraints in row.leftovers.values() for name in constraints]
     if not names:
         return []

@@ -52,7 +52,8 @@ class NewClusterScreen(ConsolePart, Screen[CreatedCluster | None]):
         self._buttons = WizardButtons(self.action_click_key)
         self._footer = KeyHints()
         self._page = Vertical(self._head, self.form, self._panel, self._buttons, id="page", classes="wizard")
-        self._error = ""
+        self.problem = ""
+        """Why the last attempt to connect was refused, until the next key."""
 
     def compose(self) -> ComposeResult:
         yield self._header
@@ -68,7 +69,7 @@ class NewClusterScreen(ConsolePart, Screen[CreatedCluster | None]):
         self._update()
 
     def on_input_changed(self) -> None:
-        self._error = ""
+        self.problem = ""
         self._update()
 
     def _update(self) -> None:
@@ -76,7 +77,7 @@ class NewClusterScreen(ConsolePart, Screen[CreatedCluster | None]):
         self._head.show(_STEPS, Step.NODES, QUESTION, width)
         self.form.fit_into(height - _FRAME)
         context = self.style_context.render_context(width - BORDERS - 2)
-        error = context.text(self._error, first=mark("needs")) if self._error else []
+        error = context.text(self.problem, first=mark("needs")) if self.problem else []
         self._preview.set_rows(error or self.form.render_preview(context))
         connect = KeyBinding("enter", "connect", do_nothing)
         self._buttons.show_page(connect, KeyBinding("escape", "back", do_nothing), (), width - 1)
@@ -113,7 +114,7 @@ class NewClusterScreen(ConsolePart, Screen[CreatedCluster | None]):
             self.dismiss(None)
 
     def action_click_tab(self, _key: str) -> None:
-        self._error = "Connect to the machines first."
+        self.problem = "Connect to the machines first."
         self._update()
 
     def _create(self) -> None:
@@ -123,7 +124,7 @@ class NewClusterScreen(ConsolePart, Screen[CreatedCluster | None]):
             path = typed_directory(values.pop(CLUSTER), self._here)
             Directory.create(path, path.name, nodes)
         except CorotuiError as error:
-            self._error = str(error)
+            self.problem = str(error)
             self._update()
         else:
             self.dismiss(CreatedCluster(path, values))

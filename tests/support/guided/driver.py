@@ -33,14 +33,22 @@ class Operator:
 
     def create_cluster(self) -> None:
         self.screen.wait("the list of clusters", lambda: self.screen.shows("n new"))
-        self.screen.fill_form("n", DIRECTORY)
-        self.screen.wait("the first step", lambda: self.screen.step == "Nodes")
+        practice = self.machines.practice
+        hosts = ",".join(node.host for node in practice.nodes)
+        self.screen.ui.press("n")
+        self.screen.wait("the form", lambda: self.screen.shows("cluster name"))
+        self.screen.press("\t".join((DIRECTORY, hosts, practice.shape.user, str(practice.key))))
+        if self.case.obstacle == "sudo-not-chosen":
+            self.screen.press("\t", " ")
+        self.screen.press("Enter")
+        self.screen.wait("the first step", lambda: not self.screen.shows("cluster name"))
+        self.screen.press()
+        self._answer_dialogs()
 
     def follow_screen(self) -> None:
         """Continue until the set-up is finished or has stopped. A failed rollout is not tried again."""
         screen = self.screen
         choices = {
-            "Nodes": self._add_nodes,
             "Software": self._choose_software,
             "Network": self._choose_links,
             "Configuration": self._choose_transport,
@@ -74,12 +82,6 @@ class Operator:
                 screen.press("Enter")
         raise LostError("The dialogs do not end.")
 
-    def _add_nodes(self) -> None:
-        practice = self.machines.practice
-        hosts = ",".join(node.host for node in practice.nodes)
-        sudo = "" if self.case.obstacle == "sudo-not-chosen" else " "
-        self.screen.fill_form("a", hosts, "", practice.shape.user, sudo, "", str(practice.key))
-
     def _choose_software(self) -> None:
         if self.case.method == "source" and self.release is not None:
             self.screen.press("c")
@@ -90,9 +92,9 @@ class Operator:
     def _choose_links(self) -> None:
         """Add the links that the console has not recommended, and remove the network of SSH."""
         screen = self.screen
-        for_ssh = rf"Link \d +{ip_network((self.machines.victim.host, 24), strict=False)}"
+        for_ssh = rf"\[x\] {ip_network((self.machines.victim.host, 24), strict=False)}"
         is_used = screen.shows(for_ssh)
-        missing = [link for link in self.machines.links if not screen.shows(rf"Link \d +{link.network}")]
+        missing = [link for link in self.machines.links if not screen.shows(rf"\[x\] {link.network}")]
         for link in missing:
             screen.fill_form("a", str(link.network))
         if is_used:

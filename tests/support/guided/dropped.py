@@ -10,7 +10,7 @@ from pathlib import Path
 import corotui
 from corotui.directory.directory import Directory
 from tests.support.guided.screen import LostError, SetupScreen
-from tests.support.nodes.console_driver import PROMPT
+from tests.support.nodes.console_driver import PROMPT, is_busy
 from tests.support.ssh.sshd import USER, Sshd
 from tests.support.terminal import Terminal
 
@@ -19,7 +19,7 @@ PHASES = ("checks", "install", "rollout")
 _LIMIT = 900.0  # seconds for one set-up
 _EXEC = ("-c", "import os, sys; os.execvp(sys.argv[1], sys.argv[1:])")
 _STANDS = {
-    "checks": "Setup]",
+    "checks": "─ Rollout ─|─ . Rollout ─|Rollout]",
     "install": "runs this in another process|(is|are) installed on|Nothing is left to build",
     "rollout": "Rollout to |Overview]|applied on all nodes|nothing to change",
 }
@@ -48,7 +48,7 @@ def _open_console(sshd: Sshd, directory: Path) -> SetupScreen:
     known.write_text(sshd.known())
     options = ["-F", "/dev/null", "-o", f"UserKnownHostsFile={known}", "-i", str(sshd.key), "-p", str(sshd.port)]
     screen = SetupScreen(Terminal("ssh", "-tt", *options, f"{USER}@127.0.0.1", line, program=_EXEC))
-    screen.wait("the console", lambda: screen.shows("Overview"))
+    screen.wait("the console", lambda: bool(screen.step) or screen.is_finished)
     return screen
 
 
@@ -75,7 +75,7 @@ def set_up_with_drops(sshd: Sshd, path: Path, moments: Mapping[str, float]) -> t
                 screen.wait("a prompt that accepts keys", lambda screen=screen: PROMPT in screen.buttons)
                 screen.ui.press("y")
                 screen.wait("that the plan was approved", lambda screen=screen: not screen.buttons)
-            elif screen.offer and "◐" not in screen.lines[2] and not screen.is_finished:
+            elif screen.offer and not is_busy(screen.lines) and not screen.is_finished:
                 phase = "checks"
                 screen.ui.press("Enter")
             else:

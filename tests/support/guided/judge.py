@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from corotui.practice import PracticeCluster, PracticeNode
 from tests.support.guided.cases import Case, Stop
 from tests.support.guided.machines import Machines
-from tests.support.guided.screen import SetupScreen
+from tests.support.guided.screen import LABELS, SetupScreen
 from tests.support.nodes.cli_runner import on_all
 from tests.support.nodes.ring_setup import inside
 
@@ -55,5 +55,5 @@ def stop_problems(stop: Stop, machines: Machines, screen: SetupScreen) -> Iterat
         yield f"The set-up did not stop at {' or '.join(stop.steps)}."
     if not re.search(cause, screen.pane_text):
         yield f"The screen does not show the cause: {cause}"
-    if screen.shows(rf"^ ✓ {stop.steps[-1]}"):
+    if screen.shows(f"✓ {LABELS.get(stop.steps[-1], stop.steps[-1])} ─"):
         yield f"{stop.steps[-1]} has a tick."

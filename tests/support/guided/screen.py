@@ -6,13 +6,14 @@ from collections.abc import Callable
 from itertools import pairwise
 from pathlib import Path
 
-from tests.support.nodes.console_driver import LONG, OVERVIEW
+from tests.support.nodes.console_driver import LONG, OVERVIEW, is_busy, offer_of
 from tests.support.terminal import Terminal
 
-STEPS = ("Nodes", "Prerequisites", "Software", "Network", "Configuration", "Rollout")
-_TITLE = re.compile(rf" *╭─ ({'|'.join(STEPS)})\b")
+LABELS = {"Prerequisites": "Checks", "Configuration": "Config"}
+"""The steps whose names are shortened in the line of steps."""
+_CURRENT = re.compile(r"\[(Nodes|Checks|Software|Network|Config|Rollout|Fencing|Done)\]")
 _BUTTONS = re.compile(r"│ +\[?(?:[a-zA-Z]|Esc) [A-Z].*│$")
-_TITLE_LINE = 2
+_HEAD = 4  # lines in which the steps can be
 _HOME = "\x1b[H"
 _QUIET = 0.35  # seconds; longer than the gap between two operations
 _POLL = 0.02
@@ -42,20 +43,20 @@ class SetupScreen:
 
     @property
     def step(self) -> str:
-        """The title of the pane, or "" outside the set-up."""
-        title = _TITLE.match(self.lines[_TITLE_LINE])
-        return title[1] if title else ""
+        """The current step, or "" outside the set-up."""
+        current = _CURRENT.search("".join(self.lines[:_HEAD]))
+        names = {label: name for name, label in LABELS.items()}
+        return names.get(current[1], current[1]) if current else ""
 
     @property
     def pane_text(self) -> str:
-        """The words of the pane and the status line, without the list of steps."""
-        names = "|".join(STEPS)
-        lines = [re.sub(rf"^ . ({names})\b|[▌│╭╮╰╯─]", "", line) for line in self.lines[_TITLE_LINE:-1]]
+        """The words of the page and the status line, without the line of steps."""
+        lines = [re.sub("[▌│╭╮╰╯─]", "", line) for line in self.lines[1:-1] if not _CURRENT.search(line)]
         return " ".join(" ".join(lines).split())
 
     @property
     def buttons(self) -> str:
-        """The buttons of the open dialog, or "". Only a dialog's border begins in the first column of the set-up."""
+        """The buttons of the open dialog, or "". Those of a page are outside its panels."""
         for line, below in pairwise(self.lines):
             if below.startswith("╰") and _BUTTONS.match(line) and not self.is_finished:
                 return line
@@ -63,8 +64,8 @@ class SetupScreen:
 
     @property
     def offer(self) -> str:
-        """The footer's text for Enter, or "" if Enter is not offered."""
-        return self.lines[-1].partition("↵ ")[2].partition("  ")[0]
+        """The text of the main button, or "" if Enter is not offered."""
+        return offer_of(self.lines)
 
     @property
     def is_finished(self) -> bool:
@@ -88,7 +89,7 @@ class SetupScreen:
                 quiet_since = time.monotonic()
 
     def _is_working(self) -> bool:
-        if "◐" in self.lines[_TITLE_LINE] and not self.buttons:
+        if is_busy(self.lines) and not self.buttons:
             return True
         # On a busy machine, the console may not have drawn its reaction yet.
         try:

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from tests.support.nodes.console_driver import wait_until_idle
+from tests.support.nodes.console_driver import offer_of, wait_until_idle
 from tests.support.secrets.ground import Ground
 from tests.support.terminal import Terminal, terminal
 
@@ -45,7 +45,7 @@ def run_console(ground: Ground, directory: str) -> Iterator[tuple[str, bytes]]:
     """
     with terminal(directory, size=_CONSOLE_SIZE, environment=ground.environ) as session:
         passphrase_prompt = "is protected by a passphrase"  # appears immediately if the directory was opened before
-        assert session.read(lambda: "↵" in session.screen.lines[-1] or passphrase_prompt in session.screen.words), (
+        assert session.read(lambda: offer_of(session.screen.lines) or passphrase_prompt in session.screen.words), (
             session.screen.text
         )
         if passphrase_prompt not in session.screen.words:
