@@ -1,20 +1,21 @@
 """Collect the diagnostics of corosync.conf: errors that corosync rejects, and problems that it silently accepts."""
 
-import difflib
-import re
 from collections.abc import Sequence
 from dataclasses import replace
 
 from corotui.conf import options
+from corotui.conf.braces import find_brace_error
 from corotui.conf.cmap import DaemonError
 from corotui.conf.codes import CODE_INFO, REASONS
-from corotui.conf.constants import DEFAULT_RELEASE, MAX_NODES
-from corotui.conf.damage import find_damage, foreign_lines
-from corotui.conf.diagnostic import Diagnostic, Fix, Part, Place, Stage, add_below, remove_line, write_value
-from corotui.conf.document import RING_ADDRESS, Document, conf_nodes, member_addresses, option_value, parse
-from corotui.conf.host import Host, intended_address, parse_address
-from corotui.conf.lint import cluster, logging, names_and_values, proxmox, quorum, structure
-from corotui.conf.lint.context import Environment, build_context
+from corotui.conf.constants import DEFAULT_RELEASE
+from corotui.conf.damage import find_damage, foreign_lines, template_lines
+from corotui.conf.diagnostic import Diagnostic, Fix, Part, Place, Stage
+from corotui.conf.document import Document, conf_nodes, member_addresses, option_value, parse
+from corotui.conf.host import Host, parse_address
+from corotui.conf.line_fixes import refusal_fix
+from corotui.conf.lint import cluster, ineffective, logging, machines, names_and_values, proxmox, quorum, structure
+from corotui.conf.lint.context import Environment, LintContext, build_context
+from corotui.conf.repaired import in_original
 from corotui.conf.severity import Severity
 from corotui.conf.size import find_excess
 from corotui.conf.syntax import (
@@ -25,12 +26,20 @@ from corotui.conf.syntax import (
 )
 from corotui.conf.verdict import ERROR_PREFIX, predict_errors
 from corotui.conf.version import Version
-from corotui.patterns import regex
 
 _STAGES = {"parser": 0, "start": 1, "wrong": 2}  # sort order of diagnostics on the same line
 NO_ENVIRONMENT = Environment()
 _MAX_DIAGNOSTICS = 200  # limits the work on a file with more diagnostics or fixes than a user would read
 _MAX_TRIAL_FIXES = 15  # fixes that are tried out to find the diagnostics that are only consequences
+_MAX_REPAIRS = 4  # each repair of damage or of a brace takes as long as a check
+_HIDE_SETTINGS = frozenset({"unknown-option", "unknown-section", "set-twice", "bare-word", "name-unusable"})
+"""The lint codes for mistakes that hide a setting from corosync, and so cause other diagnostics."""
+_LOCATED_BY_LINT = {
+    "link-count": ("link-count", "port-missing"),
+    "nodeid-twice": ("nodeid-twice",),
+    "families": ("families",),
+}
+"""Maps lint codes to the daemon errors that they replace. The daemon does not know which of the nodes is wrong."""
 _BAD_VALUE = ("number", "choice", "logging")
 _RESTATES = {
     "empty-value": _BAD_VALUE,
@@ -49,10 +58,12 @@ _LINTS = (
     structure.lint_structure,
     cluster.lint_nodes,
     cluster.lint_links,
+    machines.lint_machines,
     quorum.lint_quorum,
     quorum.lint_device,
     cluster.lint_timers,
     cluster.lint_security,
+    ineffective.lint_ineffective,
     logging.lint_logging,
     proxmox.lint_proxmox,
 )
@@ -68,25 +79,39 @@ def check(
     if excess := find_excess(document.data):
         message = f"The file was not checked, because it has more than {excess.limit}."
         return (Place(document, excess.line).error("file-too-large", message, REASONS["file-too-large"]),)
+    if tags := template_lines(document):
+        # Only the rendered file shows which sections and values exist, and which release it is for.
+        message = "The file is a template, and this line has not been rendered."
+        why = "Render the template, and check the result."
+        stage: Stage = "parser" if document.cmap(release).errors else "wrong"
+        return tuple(Place(document, line).error("template-variable", message, why, stage=stage) for line in tags)
+    return _check(document, release, environment, _MAX_REPAIRS)
+
+
+def _check(document: Document, release: Version, environment: Environment, repairs: int) -> tuple[Diagnostic, ...]:
+    """Return the diagnostics. Up to `repairs` errors that distort the rest of the file are repaired first."""
     refused = refusals(document, release, environment.host)
-    cause = diagnose_damage(document, release, refused[0].stage if refused else "wrong")
-    if cause is not None and cause.stage != "wrong":  # corosync rejects the file because of this damage
-        repaired = parse(cause.fix.apply(document.data)) if cause.fix else document
-        rest = check(repaired, release=release) if cause.fix else ()
-        errors = [item for item in rest if item.severity is Severity.ERROR][:_MAX_DIAGNOSTICS]
-        return (cause, *(_at_original_line(document, repaired, item) for item in errors))
+    cause = diagnose_damage(document, release, refused[0].stage if refused else "wrong") if repairs else None
+    if cause is None and repairs and any(item.code in ("brace-missing", "brace-extra") for item in refused):
+        cause = find_brace_error(document)
+    if cause is not None:
+        if cause.fix is None:
+            return (cause,)
+        repaired = parse(cause.fix.apply(document.data))
+        rest = _check(repaired, release, environment, repairs - 1)
+        if cause.stage != "wrong":  # the rest can wait until corosync can read the file
+            rest = tuple(item for item in rest if item.severity is Severity.ERROR)
+        return (cause, *in_original(document, repaired, rest[:_MAX_DIAGNOSTICS]))
     valid_in_older = [item for item in refused if "older" in CODE_INFO[item.code]]
     if valid_in_older and release.grammar >= 3 and (older := older_release(document)):
+        if foreign_lines(document):  # the placeholders come first, because a conversion would keep them
+            return _check(document, older, environment, repairs)
         return (
             _older_release_diagnostic(document, older, min(valid_in_older, key=lambda item: item.line)),
             *(item for item in refused if item not in valid_in_older),
         )
-    found = _sorted([*([cause] if cause else []), *_find(document, release, environment, refused)])
-    return (
-        found
-        if not refused or len(found) > _MAX_DIAGNOSTICS
-        else _without_consequences(document, found, release, environment)
-    )
+    found = _sorted(_find(document, release, environment, refused))
+    return found if len(found) > _MAX_DIAGNOSTICS else _without_consequences(document, found, release, environment)
 
 
 def secondary_diagnostics(
@@ -101,14 +126,15 @@ def secondary_diagnostics(
     `check` reports a cause without its consequences. A script that looks for a specific code needs those too.
     """
     reported = {item.code for item in primary}
-    if reported & {"utf-16", "file-too-large"}:
+    if reported & {"utf-16", "file-too-large"} or template_lines(document):
         return ()
     refused = refusals(document, release, environment.host)
     refusals_at = {(item.line, item.code) for item in refused}
     # A host cannot be in a nodelist that is missing, and corosync has one message for both cases.
     refused += [replace(item, code="not-in-nodelist") for item in refused if item.code == "nodelist-missing"]
     worst: dict[str, Diagnostic] = {}
-    for item in sorted([*refused, *_lint(document, release, environment)], key=lambda item: item.severity.rank):
+    linted = _lint(build_context(document, release, environment))
+    for item in sorted([*refused, *linted], key=lambda item: item.severity.rank):
         is_restated = any((item.line, code) in refusals_at for code in _RESTATES.get(item.code, ()))
         if item.code not in reported and not is_restated:
             worst.setdefault(item.code, replace(item, secondary=True))
@@ -136,7 +162,9 @@ def apply_fixes(
     fixed: list[Diagnostic] = []
     while len(fixed) < _MAX_DIAGNOSTICS:
         for item in check(document, release=release, environment=environment):
-            if item.fix and item.severity is not Severity.INFO and "choice" not in CODE_INFO[item.code]:
+            if item.fix is None or item.fix.is_choice or "choice" in CODE_INFO[item.code]:
+                continue
+            if item.severity is not Severity.INFO:
                 document = parse(item.fix.apply(document.data))
                 fixed.append(item)
                 break
@@ -145,8 +173,7 @@ def apply_fixes(
     return document, fixed
 
 
-def _lint(document: Document, release: Version, environment: Environment) -> list[Diagnostic]:
-    context = build_context(document, release, environment)
+def _lint(context: LintContext) -> list[Diagnostic]:
     return [diagnostic for find in _LINTS for diagnostic in find(context)]
 
 
@@ -157,11 +184,15 @@ def _find(
 
     Damage that affects the whole file, such as a wrong encoding, is not included.
     """
-    linted = _lint(document, release, environment)
-    if any(item.code == "link-count" and item.stage == "start" for item in linted):
-        # The lint reports each affected node. The daemon's own messages cover only one node and are misleading.
-        refused = [item for item in refused if item.code not in ("link-count", "port-missing")]
-    found = refused + linted
+    context = build_context(document, release, environment)
+    linted = _lint(context)
+    for code, daemon_codes in _LOCATED_BY_LINT.items():
+        if any(item.code == code for item in linted) and any(item.code in daemon_codes for item in refused):
+            linted = [replace(item, stage="start") if item.code == code else item for item in linted]
+            refused = [item for item in refused if item.code not in daemon_codes]
+    if context.transport != "knet" and any(item.code == "node-address" for item in refused):
+        refused = [item for item in refused if item.code != "nodeid-missing"]  # the ID is derived from the address
+    found = machines.with_known_values(context, refused + linted)
     if foreign := foreign_lines(document):
         found = [item for item in found if item.line not in foreign]
         for number, code in foreign.items():
@@ -181,20 +212,40 @@ def _without_consequences(
 ) -> tuple[Diagnostic, ...]:
     """Drop each diagnostic that disappears when another diagnostic, its cause, is fixed.
 
-    The cause is raised to an error if corosync rejects the file because of a dropped diagnostic.
+    The cause gets the severity and the stage of the worst diagnostic that it stands for.
     """
-    for cause in sorted(found, key=lambda item: item.severity.rank)[:_MAX_TRIAL_FIXES]:
-        if cause.fix is None or cause not in found:
+    causes = [item for item in found if item.fix and (item.stage != "wrong" or item.code in _HIDE_SETTINGS)]
+    fruitless = set()
+    # A misspelled option explains a missing one, and not the reverse.
+    causes.sort(key=lambda item: (item.code not in _HIDE_SETTINGS, item.severity.rank))
+    for cause in causes[:_MAX_TRIAL_FIXES]:
+        suspects = [item for item in found if _may_follow(item, cause)]
+        if cause.fix is None or cause not in found or not suspects or cause.code in fruitless:
             continue
+        if cause.code not in _HIDE_SETTINGS and all(item.severity is Severity.INFO for item in suspects):
+            continue  # a wrong value causes no notes
         repaired = parse(cause.fix.apply(document.data))
         after = _find(repaired, release, environment, refusals(repaired, release, environment.host))
         remaining = {(item.code, item.message) for item in after}
-        resolved = [item for item in found if item is not cause and (item.code, item.message) not in remaining]
-        severity = Severity.ERROR if any(item.stage != "wrong" for item in resolved) else cause.severity
-        found = tuple(
-            replace(item, severity=severity) if item is cause else item for item in found if item not in resolved
-        )
+        resolved = [item for item in suspects if (item.code, item.message) not in remaining]
+        if not resolved:
+            fruitless.add(cause.code)  # each trial takes as long as a check
+        worst = min((cause, *resolved), key=lambda item: (_STAGES[item.stage], item.severity.rank))
+        raised = replace(cause, severity=worst.severity, stage=worst.stage)
+        found = tuple(raised if item is cause else item for item in found if item not in resolved)
     return found
+
+
+def _may_follow(item: Diagnostic, cause: Diagnostic) -> bool:
+    """True if a diagnostic can be a mere consequence of `cause`."""
+    if item is cause or (item.code == cause.code and item.fix):
+        return False
+    if item.stage != "wrong" or CODE_INFO[item.code].get("about") == "absence":
+        return True
+    # If corosync starts, it runs with the other problem too. The doctor and a rollout must learn of it.
+    if item.severity is Severity.ERROR:
+        return cause.stage != "wrong" or cause.severity is Severity.ERROR or cause.code == "unknown-section"
+    return True
 
 
 def diagnose_damage(document: Document, release: Version, stage: Stage) -> Diagnostic | None:
@@ -217,16 +268,6 @@ def diagnose_damage(document: Document, release: Version, stage: Stage) -> Diagn
         stage=stage if damage.is_refused else "wrong",
         fix=Fix(title, (TextEdit(0, len(document.text), to_utf8(damage.text)),)) if title else None,
     )
-
-
-def _at_original_line(document: Document, repaired: Document, item: Diagnostic) -> Diagnostic:
-    """Map a diagnostic of the repaired text to its line in the original file.
-
-    The fix is dropped, because its offsets are valid only in the repaired text.
-    """
-    text = repaired.line_text(item.line).strip()
-    origin = (line.number for line in document.lines if text and text in document.line_text(line.number))
-    return Place(document, next(origin, item.line)).error(item.code, item.message, item.why, stage=item.stage)
 
 
 def older_release(document: Document) -> Version | None:
@@ -254,11 +295,16 @@ def find_line_for_3(document: Document) -> ConfLine | None:
     return None
 
 
+def conversion_command(document: Document) -> str:
+    """Return the command that converts the file for corosync 3."""
+    nodes = "" if conf_nodes(document) or any(member_addresses(document)) else " NAME=ADDRESS NAME=ADDRESS…"
+    return f"corotui conf convert FILE{nodes}"
+
+
 def _older_release_diagnostic(document: Document, older: Version, refused: Diagnostic) -> Diagnostic:
     """Return the diagnostic that reports that the file was written for an older corosync release."""
-    nodes = "" if conf_nodes(document) or any(member_addresses(document)) else " NAME=ADDRESS NAME=ADDRESS…"
     why = (
-        f"corosync 3 rejects the file. {refused.message} Run `corotui conf convert FILE{nodes}` to convert it for "
+        f"corosync 3 rejects the file. {refused.message} Run `{conversion_command(document)}` to convert it for "
         f"corosync 3, or use `--corosync {older}` to check it for the older release."
     )
     message = f"This file was written for corosync {older.major}.x."
@@ -267,7 +313,7 @@ def _older_release_diagnostic(document: Document, older: Version, refused: Diagn
 
 def _sorted(found: list[Diagnostic]) -> tuple[Diagnostic, ...]:
     """Sort diagnostics by line and remove duplicates. Lint diagnostics on a line that corosync rejects are dropped."""
-    refused = {item.line for item in found if item.stage != "wrong"}
+    refused = {item.line for item in found if item.stage != "wrong" and item.length}  # 0 means the whole file
     unresolved = {item.line for item in found if item.code == "node-address"}
     found = [item for item in found if item.stage != "wrong" or item.line not in refused]
     found = [item for item in found if item.code != "bindnet-address" or item.line not in unresolved]
@@ -291,7 +337,10 @@ def to_diagnostic(document: Document, error: DaemonError, stage: Stage, release:
     daemon_text = error.text.removeprefix(ERROR_PREFIX).removeprefix("configuration error: ").rstrip("!.")
     line = document.lines[error.line - 1] if 1 <= error.line <= len(document.lines) else document.root.head
     template = info.get("message", "")
-    fix = _fix(document, line, code, release) if line.number else None
+    if code in ("nodeid-missing", "name-missing") and line.key != "nodeid":  # the other lines of the node are correct
+        heads = [section.head for section in document.sections("nodelist.node") if section.head.number <= line.number]
+        line = heads[-1] if heads else line
+    fix = refusal_fix(document, line, code, release) if line.number else None
     if "{value}" in template and not line.value:
         template = "{key} has no value." if line.kind == "item" else ""
     elif code in ("node-address", "bindnet-address") and parse_address(line.value):
@@ -320,69 +369,3 @@ def to_diagnostic(document: Document, error: DaemonError, stage: Stage, release:
 def _truncate(text: str) -> str:
     text = to_display(text)
     return text if len(text) <= 60 else f"{text[:57]}..."
-
-
-def _fix(document: Document, line: ConfLine, code: str, release: Version) -> Fix | None:
-    """Return the fix for a line that corosync rejects, or None if no fix is known to be correct."""
-    match code:
-        case _ if "fix" in CODE_INFO[code]:
-            return remove_line(line)
-        case "brace-missing":
-            return _close_section(document, line)
-        case "bare-word":
-            return _complete_statement(document, line)
-        case "crypto-transport" | "too-many-links" if line.key == "transport":
-            return write_value(line, "knet")
-        case "nodeid-missing":
-            free = sorted(set(range(1, MAX_NODES + 1)) - {node.nodeid for node in conf_nodes(document)})
-            above = [node for node in document.sections("nodelist.node") if node.head.number < line.number]
-            index = sum(node.option("nodeid") is None for node in above) - 1  # each node gets a different free ID
-            return add_below(document, line, f"nodeid: {free[index]}") if index < len(free) else None
-        case "node-address" | "bindnet-address" | "mcast-address":
-            intended = intended_address(to_display(line.value))
-            return write_value(line, intended) if intended not in ("", line.value) else None
-        case _ if "{value}" in CODE_INFO[code].get("message", "") and line.value:
-            return _value_fix(line, release, is_number=code == "number")
-    return None
-
-
-def _complete_statement(document: Document, line: ConfLine) -> Fix | None:
-    """Return the fix for an option without a colon, or None if the line is not an option."""
-    name, _, value = document.text[line.start : line.end].expandtabs(1).strip().partition(" ")
-    if not value[:1].isalnum() or not (options.find_by_name(name) or RING_ADDRESS.fullmatch(name)):
-        return None
-    start = document.text.index(name, line.start) + len(name)
-    return Fix("add a colon", (TextEdit(start, start, ":"),))
-
-
-def _close_section(document: Document, last: ConfLine) -> Fix:
-    """Return the fix for a missing closing brace.
-
-    The brace is inserted before the first section that is nested by mistake, because that section has no effect while
-    it is nested.
-    """
-    above = next(
-        filter(None, (names_and_values.close_above(document, section) for section in document.root.walk())), None
-    )
-    gap = "" if last.next_start > last.end else "\n"
-    return above or Fix("add the closing brace", (TextEdit(last.next_start, last.next_start, f"{gap}}}\n"),))
-
-
-_SAME_MEANING = (("1", "yes", "on", "true"), ("0", "no", "off", "false"))
-_QUANTITY = regex(r"([1-9][0-9]{0,5})[ \t\xa0\xc2]*(ms|s|%|)", re.IGNORECASE)
-
-
-def _value_fix(line: ConfLine, release: Version, *, is_number: bool) -> Fix | None:
-    """Return a fix that replaces an invalid value with the intended value, or None if the intended value is unknown."""
-    known = [option for option in options.find_by_name(line.key) if option.is_known(release)]
-    word = line.value.lower()
-    values = ["1", "0"] if is_number else [value for option in known for value in option.values_in(release)]
-    candidates = values if len(values) == 1 else difflib.get_close_matches(word, values, 1, 0.75)
-    candidates += [value for group in _SAME_MEANING if word in group for value in group if value in values]
-    if is_number and (quantity := _QUANTITY.fullmatch(line.value)):
-        # Accept a number in the option's unit, or in seconds if the option is in milliseconds.
-        units = {option.unit for option in known}
-        given = quantity[2].lower()
-        candidates += [quantity[1]] if units == {given} or (not given and len(units) == 1) else []
-        candidates += [f"{quantity[1]}000"] if (given, units) == ("s", {"ms"}) else []
-    return write_value(line, candidates[0]) if candidates else None

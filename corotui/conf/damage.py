@@ -50,7 +50,9 @@ def find_damage(document: Document, release: Version, *, is_refused: bool) -> Fi
     refusals = _count_refusals(text, release) if is_refused else 0
     for code, repair in _REPAIRS.items():
         may_be_intended = code not in _NEVER_INTENDED
-        if (may_be_intended and not refusals) or (repaired := repair(text)) == text:
+        if may_be_intended and not refusals:
+            continue
+        if (code in _SIGNS and not _has_any(text, *_SIGNS[code])) or (repaired := repair(text)) == text:
             continue
         refusals_after = _count_refusals(repaired, release)
         is_better = refusals_after < refusals or code in _ENCODINGS
@@ -198,23 +200,52 @@ _REPAIRS: dict[str, Callable[[str], str]] = {
     "trailing-comment": _replace(r"^([ \t]*)(\S.*?)(?<![ \t])[ \t]+((?:#|//).*)$", r"\1\3\n\1\2"),
 }
 """The repair for each diagnostic code, in the order they are tried. A repair leaves undamaged text unchanged."""
-_FOREIGN = {
-    "merge-conflict": re.compile(r"(?m)^(?:<{7}|={7}|>{7})(?= |$)"),
-    "template-variable": re.compile(
-        r"(?mi)\{\{.{1,200}?\}\}|\{%.{1,200}?%\}|<%.{1,200}?%>"  # Jinja, ERB
-        r"|(?<![^\s:])(?:\$[({]?[a-z_]|<[a-z][\w -]*>|@[a-z_]{2,}@|%\w+%)"  # shell, howtos, autoconf, Windows
-        # Placeholder words and "x" in addresses.
-        r"|addr:[ \t]*(?:\S*(?:_ip\b|ip_?addr|your)|[\d.]*x+\.[\dx.]+[ \t\r]*$|[\d.]+\.x+[ \t\r]*$)"
-    ),
+_SIGNS = {
+    "mail-encoding": "=",
+    "html": "<&",
+    "odd-blank": "\xa0\xe2\xe3",
+    "invisible": "\xe2\xc2\xef",
+    "quotes": "\"'`\xe2\xc2",
+    "semicolons": ";,",
+    "equals-signs": "=",
 }
+"""The characters of which a text must contain one, for a repair to change it."""
+_TEMPLATE_TAG = regex(r"\{\{.{1,200}?\}\}|\{%.{1,200}?%\}|<%.{1,200}?%>|\{#.{0,200}?#\}")  # Jinja, ERB
+_PLACEHOLDER = regex(
+    r"(?<![^\s:])(?:\$[({]?[a-z_]|<[a-z][\w -]*>|@[a-z_]{2,}@|%\w+%)",  # shell, howtos, autoconf, Windows
+    re.IGNORECASE,
+)
+_PLACEHOLDER_ADDRESS = regex(
+    r"addr:[ \t]*(?:\S*(?:_ip\b|ip_?addr|your)|[\d.]*x+\.[\dx.]+[ \t\r]*$|[\d.]+\.x+[ \t\r]*$)",
+    re.IGNORECASE | re.MULTILINE,
+)
+_CONFLICT = regex(r"(?m)^(?:<{7}|={7}|>{7})(?= |$)")
+
+
+def template_lines(document: Document) -> list[int]:
+    """Return the numbers of the lines with a tag of a template language."""
+    return _lines_with(document, _TEMPLATE_TAG) if _has_any(document.text, "{{", "%", "{#") else []
 
 
 def foreign_lines(document: Document) -> Mapping[int, str]:
-    """Return the diagnostic code for each line number that has a merge conflict marker or a template variable."""
-    found = {}
-    for code, pattern in _FOREIGN.items():
-        for match in pattern.finditer(document.text):
-            line = document.lines[document.text.count("\n", 0, match.start())]
-            if line.kind != "comment" and line.key != "key" and not line.key.startswith("exec_"):
-                found[line.number] = code
+    """Return the diagnostic code for each line number that has a merge conflict marker or a placeholder."""
+    found = dict.fromkeys(_lines_with(document, _PLACEHOLDER_ADDRESS), "template-variable")
+    if _has_any(document.text, *"$<@%"):
+        found |= dict.fromkeys(_lines_with(document, _PLACEHOLDER), "template-variable")
+    if _has_any(document.text, "<<<", "===", ">>>"):
+        found |= dict.fromkeys(_lines_with(document, _CONFLICT), "merge-conflict")
     return found
+
+
+def _has_any(text: str, *parts: str) -> bool:
+    """True if the text contains one of the parts. This is much faster than the pattern that it guards."""
+    return any(part in text for part in parts)
+
+
+def _lines_with(document: Document, pattern: re.Pattern[str]) -> list[int]:
+    numbers = []
+    for match in pattern.finditer(document.text):
+        line = document.lines[document.text.count("\n", 0, match.start())]
+        if line.kind != "comment" and line.key != "key" and not line.key.startswith("exec_"):
+            numbers.append(line.number)
+    return list(dict.fromkeys(numbers))

@@ -25,6 +25,8 @@ class Fix:
     """The edits that make up the fix. They are in file order and do not overlap."""
     losses: tuple[str, ...] = ()
     """One sentence for each thing that the fix takes away, such as encryption."""
+    is_choice: bool = False
+    """True if the fix needs a decision by the operator, so that `conf check --fix` does not apply it."""
 
     def apply(self, data: bytes) -> bytes:
         """Return the file content with the edits applied."""

@@ -83,7 +83,14 @@ class Document:
 
     def sections(self, path: str) -> list[Section]:
         """Return all sections with this path, such as "nodelist.node", in file order."""
-        return [section for section in self.root.walk() if section.path == path]
+        return list(self._sections_by_path.get(path, ()))
+
+    @cached_property
+    def _sections_by_path(self) -> dict[str, list[Section]]:
+        found: dict[str, list[Section]] = {}
+        for section in self.root.walk():
+            found.setdefault(section.path, []).append(section)
+        return found
 
     @cached_property
     def options_by_key(self) -> dict[str, ConfLine]:

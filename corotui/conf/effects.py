@@ -22,7 +22,8 @@ CRYPTO_RELOADS_SINCE: Final = Version(3, 1)
 """The first release that applies encryption settings on reload. Earlier releases read them only at startup."""
 DEFAULT_EXPECTED_VOTES_V1: Final = 1024
 """The default of expected_votes in corosync 1.x."""
-_SECAUTH_READ_SINCE = Version(3, 0, 2)
+SECAUTH_READ_SINCE: Final = Version(3, 0, 2)
+"""The first release of corosync 3 that reads secauth."""
 _ADDRESS = regex(r"nodelist\.node\.\d+\.ring(\d+)_addr")
 _MEMBER = regex(r"totem\.interface\.(\d+)\.member\.\d+")
 
@@ -55,7 +56,7 @@ def effective_crypto(cmap: Cmap, release: Version) -> tuple[str, str]:
         if secauth != "off":
             cipher = "aes256"
             digest = "sha1"
-    elif (secauth == "on" and release >= _SECAUTH_READ_SINCE) or (secauth is None and release.enforces_encryption):
+    elif (secauth == "on" and release >= SECAUTH_READ_SINCE) or (secauth is None and release.enforces_encryption):
         cipher = "aes256"
         digest = "sha256"
     if release.grammar == 1:

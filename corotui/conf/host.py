@@ -136,6 +136,11 @@ def parse_address(text: str) -> Address | None:
     return IPv4Address(value)
 
 
+def network_of(address: Address) -> tuple[int, int]:
+    """Return an identifier of an address's probable network, assuming /24 for IPv4 and /64 for IPv6."""
+    return address.version, int(address) >> (8 if address.version == 4 else 64)
+
+
 _OCTET = regex(r"0[xX][0-9a-fA-F]{1,16}|0[0-7]{0,16}|[1-9][0-9]{0,16}")
 
 

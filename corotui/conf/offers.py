@@ -10,10 +10,12 @@ from dataclasses import replace
 from corotui.conf.check import check, find_line_for_3, older_release
 from corotui.conf.codes import CODE_INFO
 from corotui.conf.constants import DEFAULT_RELEASE
+from corotui.conf.damage import template_lines
 from corotui.conf.diagnostic import Diagnostic, Fix, Place
 from corotui.conf.document import Document, option_value
 from corotui.conf.edit import set_option
 from corotui.conf.generate import ClusterSpec
+from corotui.conf.host import parse_address
 from corotui.conf.lint.context import Environment
 from corotui.conf.retarget import retarget
 from corotui.conf.severity import Severity
@@ -51,15 +53,21 @@ def check_with_offers(
     """
     checked = check(document, release=cluster.release, environment=environment)
     found = [replace(item, why=CODE_INFO[item.code].get("editor_why", item.why)) for item in checked]
-    if not found or found[0].code == "file-too-large":
+    if not found or found[0].code == "file-too-large" or template_lines(document):
         return found
     source = _written_for(document, cluster.release, found)
     if source is not None and not _is_transport_edit(before, document):
         return _offer_conversion(Rewrite(document, cluster), source, found, environment)
-    if any(item.code in _TRANSPORT_CODES for item in found):
+    if any(_may_be_about_transport(document, item) for item in found):
         with suppress(UsageError):  # for example, a section is not closed, which has its own diagnostic
             return _offer_adjustment(Rewrite(document, cluster), found, environment)
     return found
+
+
+def _may_be_about_transport(document: Document, item: Diagnostic) -> bool:
+    if item.code in ("node-address", "bindnet-address"):  # no transport accepts an address that is half typed
+        return parse_address(document.lines[item.line - 1].value) is not None
+    return item.code in _TRANSPORT_CODES
 
 
 def _written_for(document: Document, release: Version, found: Sequence[Diagnostic]) -> Version | None:

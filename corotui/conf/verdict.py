@@ -7,6 +7,7 @@ behavior is defined. The daemon stops at the first error. This module finds all 
 import itertools
 from collections.abc import Container
 from dataclasses import asdict, field
+from functools import lru_cache
 from posixpath import dirname
 from typing import Final, Literal
 
@@ -119,6 +120,15 @@ def predict_errors(document: Document, release: Version, host: Host | None = Non
     If the host is unknown, the file is checked for the first node. If that finds no error, it is also checked for nodes
     that have a different set of links.
     """
+    return _predict_for_any_host(document, release) if host is None else _predict(document, release, host)
+
+
+@lru_cache(maxsize=8)  # one check needs the errors of a text several times
+def _predict_for_any_host(document: Document, release: Version) -> PredictedErrors:
+    return _predict(document, release, None)
+
+
+def _predict(document: Document, release: Version, host: Host | None) -> PredictedErrors:
     daemon = _DaemonModel(document, release, host)
     # The position of the first node with each set of links.
     views = {tuple(node.addresses): node.position for node in reversed(daemon.nodes)} if host is None else {}
@@ -193,7 +203,8 @@ class _DaemonModel:
             self._link(link)
         if self.cmap.number("totem.version") != 2:
             message = "This totem parser can only parse version 2 configurations."
-            self.refuse("version", message, "totem.version")
+            totem = self.document.sections("totem")
+            self.refuse("version", message, "totem.version", line=totem[0].head.number if totem else 0)
         self._timers()
         self._link_set()
         if self.release.grammar == 1:
@@ -353,7 +364,12 @@ class _DaemonModel:
                 return  # the parser has already rejected it
             self.refuse("crypto-required", "corosync is compiled to require enabled encryption", *cause)
         elif cipher != "none" and digest == "none":
-            self.refuse("crypto-hash", "crypto_cipher requires crypto_hash with value other than none", *cause)
+            self.refuse(
+                "crypto-hash",
+                "crypto_cipher requires crypto_hash with value other than none",
+                "totem.crypto_hash",
+                *cause,
+            )
         elif (cipher, digest) != ("none", "none"):
             if self.release.grammar >= 3 and self.transport != "knet" and not self.release.has_only_knet:
                 message = "crypto_cipher & crypto_hash are only valid for the Knet transport."

@@ -299,9 +299,9 @@ def numbers_in(text: str) -> list[int]:
 @pytest.mark.parametrize(
     ("count", "expected", "more", "severity", "numbers"),
     [
-        (2, 3, "", "warning", [2]),  # quorum is unchanged
-        (3, 2, "", "warning", [2]),
-        (3, 2, "wait_for_all: 1", "warning", [2]),
+        (2, 3, "", "info", [2]),  # quorum is unchanged
+        (3, 2, "", "info", [2]),
+        (3, 2, "wait_for_all: 1", "info", [2]),
         (3, 5, "", "warning", [3, 2, 3]),  # total votes, normal quorum, actual quorum
         (3, 6, "device {\nmodel: net\nvotes: 1\nnet {\nhost: q\n}\n}", "warning", [4, 3, 4]),
         (3, 7, "", "error", [4, 3]),  # quorum exceeds the total votes

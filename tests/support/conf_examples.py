@@ -315,6 +315,17 @@ EXAMPLES: dict[str, Example] = {
     "tie-breaker-off": Example(
         conf(quorum=VOTES + "auto_tie_breaker: 1"), conf(nodes=FOUR, quorum=VOTES + "auto_tie_breaker: 1")
     ),
+    "last-man-ineffective": Example(
+        conf(quorum=VOTES + "last_man_standing: 1\nwait_for_all: 1"),
+        conf(quorum=VOTES + "last_man_standing: 1\nwait_for_all: 1\nauto_tie_breaker: 1"),
+    ),
+    "last-man-without-wait": Example(
+        conf(nodes=FOUR, quorum=VOTES + "last_man_standing: 1"),
+        conf(nodes=FOUR, quorum=VOTES + "last_man_standing: 1\nwait_for_all: 1"),
+    ),
+    "downscale": Example(conf(quorum=VOTES + "allow_downscale: 1"), conf(quorum=VOTES + "allow_downscale: 0")),
+    "no-effect": Example(conf("keyfile: /k", crypto=""), conf("keyfile: /k")),
+    "brace-unopened": Example(swap(VALID, "quorum {\n", ""), VALID),
     "even-votes": Example(conf(nodes=FOUR), conf()),
     "expected-votes": Example(conf(quorum=VOTES + "expected_votes: 9"), conf(quorum=VOTES + "expected_votes: 3")),
     "device-cluster-name": Example(

@@ -21,22 +21,30 @@ from corotui.cli.option_help import explain_all, explain_name
 from corotui.cli.output import Output
 from corotui.conf.check import apply_fixes, check, secondary_diagnostics
 from corotui.conf.convert import convert, find_refusals
+from corotui.conf.damage import template_lines
 from corotui.conf.diagnostic import Diagnostic
 from corotui.conf.document import Document, conf_nodes, member_addresses
 from corotui.conf.edit import format_document
 from corotui.conf.effects import ConfEffects, compute_effects
 from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.conf.host import HOST_KEYS, Host, host_from_json
+from corotui.conf.likely_release import check_for_likely_release
 from corotui.conf.lint.context import Environment
 from corotui.conf.options import find_by_map_key
 from corotui.conf.semantic_diff import diff_documents
 from corotui.conf.severity import Severity
 from corotui.conf.syntax import to_display
 from corotui.conf.verdict import ConfVerdict, predict_verdict
+from corotui.conf.version import Version
 from corotui.directory.files import write_atomic
 from corotui.errors import CorotuiError, FileError, UsageError
 
 _MAX_FACTS_SIZE = 4 << 20  # bytes
+_HEADINGS = {
+    Severity.ERROR: "Will not work:",
+    Severity.WARNING: "Needs attention:",
+    Severity.INFO: "Could be better:",
+}
 
 
 def conf(args: argparse.Namespace, out: Output) -> int:
@@ -54,7 +62,7 @@ def conf(args: argparse.Namespace, out: Output) -> int:
 
 
 def _check(args: argparse.Namespace, out: Output) -> int:
-    release = chosen_release(args)
+    given = None if args.corosync is None else chosen_release(args)
     if args.fix:
         require_files(args.files)
     facts = _load_host_facts(args.facts, out) if args.facts else None
@@ -70,11 +78,12 @@ def _check(args: argparse.Namespace, out: Output) -> int:
         host = _host_for(document, args.node, facts)
         context = Environment(cloud=args.cloud, latency_ms=args.latency, host=host)
         fixed: Sequence[Diagnostic] = ()
+        release, diagnostics = _diagnose(document, given, context)
         if args.fix:
             document, fixed = apply_fixes(document, release=release, environment=context)
             if fixed:
                 write_atomic(Path(path), document.data)
-        diagnostics = check(document, release=release, environment=context)
+                release, diagnostics = _diagnose(document, given, context)
         host_verdict = predict_verdict(document, release=release, host=host, path=path)
         effects = compute_effects(document, release=release)
         if host_verdict.start != "runs" or any(diagnostic.severity is Severity.ERROR for diagnostic in diagnostics):
@@ -82,6 +91,7 @@ def _check(args: argparse.Namespace, out: Output) -> int:
         secondary = secondary_diagnostics(document, diagnostics, release=release, environment=context)
         result: dict[str, object] = {
             "file": path,
+            "corosync": str(release),
             "diagnostics": (*diagnostics, *secondary),
             "verdict": host_verdict,
             "consequences": effects,
@@ -93,8 +103,17 @@ def _check(args: argparse.Namespace, out: Output) -> int:
             title = diagnostic.fix.title if diagnostic.fix else ""
             out.data(f"{out.mark(Severity.OK)} {path}:{diagnostic.line}: {diagnostic.message}  Applied fix: {title}")
         _print_diagnostics(path, document, diagnostics, host_verdict, out)
-        _print_effects(effects, out)
+        if not template_lines(document):  # the timers and votes of a template mean nothing
+            _print_effects(effects, out)
     return code
+
+
+def _diagnose(
+    document: Document, release: Version | None, environment: Environment
+) -> tuple[Version, tuple[Diagnostic, ...]]:
+    if release is None:
+        return check_for_likely_release(document, environment)
+    return release, check(document, release=release, environment=environment)
 
 
 def _load_host_facts(path: str, out: Output) -> Host:
@@ -130,14 +149,18 @@ def _host_for(document: Document, node: str | None, facts: Host | None) -> Host 
 def _print_diagnostics(
     path: str, document: Document, diagnostics: tuple[Diagnostic, ...], verdict: ConfVerdict, out: Output
 ) -> None:
-    for diagnostic in sorted(diagnostics, key=lambda item: item.severity.rank):
-        out.data(_diagnostic_line(diagnostic, path, out))
-        if diagnostic.length:
-            out.data(f"    {document.line_text(diagnostic.line).strip()[:100]}")
-        if diagnostic.why:
-            out.data(f"    {diagnostic.why}")
-        if diagnostic.fix is not None:
-            out.data(f"    Fix: {diagnostic.fix.title}")
+    for severity, heading in _HEADINGS.items():
+        group = [diagnostic for diagnostic in diagnostics if diagnostic.severity is severity]
+        if group:
+            out.data(heading)
+        for diagnostic in group:
+            out.data(_diagnostic_line(diagnostic, path, out))
+            if diagnostic.length:
+                out.data(f"    {document.line_text(diagnostic.line).strip()[:100]}")
+            if diagnostic.why:
+                out.data(f"    {diagnostic.why}")
+            if diagnostic.fix is not None:
+                out.data(f"    Fix: {diagnostic.fix.title}")
     if verdict.test is not None:
         out.data(f"  corosync -t would exit with code {verdict.test}: {verdict.test_message}")
     if verdict.start == "runs":

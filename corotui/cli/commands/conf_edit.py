@@ -58,8 +58,7 @@ def conf(args: argparse.Namespace, out: Output) -> int:
     out.document({**diff.to_json(), "refused": {}})
     print_changes(diff, out)
     for diagnostic in introduced:
-        if diagnostic.severity is Severity.WARNING:
-            out.important(f"{out.mark(diagnostic.severity)} {diagnostic.message} {diagnostic.why}".rstrip())
+        out.important(f"{out.mark(diagnostic.severity)} {diagnostic.message} {diagnostic.why}".rstrip())
     if diff.changes and directory is not None:
         out.info(f"Run `corotui apply {args.file}` to apply the change to the nodes.")
     return exit_codes.DONE

@@ -47,8 +47,9 @@ def _check(parser: Parser) -> Parser:
     check = parser.add_subcommand(
         "check",
         summary="Report errors and predict whether corosync starts",
-        description="""Reports errors and warnings with their line numbers, and predicts the result of `corosync -t` and
-of starting corosync. The exit code is 1 if a file has errors or corosync would not start.""",
+        description="""Reports errors, warnings and notes with their line numbers, and predicts the result of
+`corosync -t` and of starting corosync. Without --corosync, a file that only fits corosync 1.x or 2.x is checked for
+that release. The exit code is 1 if a file has errors or corosync would not start.""",
         examples={
             "corotui conf check corosync.conf": "Check a file",
             "corotui conf check corosync.conf --corosync 3.1.9 --as db1": "Check it for one release and one node",

@@ -2,18 +2,22 @@
 
 from collections import Counter
 from collections.abc import Iterator
+from dataclasses import replace
 from itertools import combinations, groupby
 from operator import attrgetter
 
 from corotui.conf.cmap import is_ignored_cipher, parse_integer
 from corotui.conf.constants import AUTHKEY_PATH, MAX_LINKS, MAX_NODES
 from corotui.conf.diagnostic import Diagnostic, Fix, Part, add_below, remove_line, write_key, write_value
+from corotui.conf.document import ConfNode
 from corotui.conf.effects import CRYPTO_RELOADS_SINCE, LONGER_TOKEN_SINCE, effective_crypto
-from corotui.conf.host import Address, address_problem, intended_address, parse_address
+from corotui.conf.host import Address, address_problem, intended_address, network_of, parse_address
+from corotui.conf.line_fixes import free_nodeid, joined_fix
 from corotui.conf.lint.context import LintContext, PlacedAddress
+from corotui.conf.lint.machines import Machines
 from corotui.conf.platforms import CloudPlatform, platform_for
 from corotui.conf.severity import Severity
-from corotui.conf.syntax import to_display
+from corotui.conf.syntax import ConfLine, to_display
 
 _MANY_NODES = 32  # clusters with more nodes are rare
 
@@ -22,21 +26,28 @@ def lint_nodes(context: LintContext) -> Iterator[Diagnostic]:
     """Report node names, IDs and addresses that are duplicated or unusable."""
     if not context.nodes:
         return
-    yield from _duplicates(context, "name", "the name", "corosync may identify the wrong node as the local node.")
-    yield from _duplicates(context, "nodeid", "nodeid", "Duplicate node IDs break the cluster.")
+    yield from _duplicate_names(context)
+    yield from _duplicate_nodeids(context)
     for second in context.sections_at("nodelist")[1:]:
         why = "Its nodes overwrite those of the first nodelist, position by position. Put all nodes in one nodelist."
         yield context.at(second.head, "key").error("second-nodelist", "There is a second nodelist.", why)
     for _, line, key in context.options:
         if key == "nodelist.node.nodeid" and parse_integer(line.value) == 0:
             why = "corosync derives another ID from the node's IPv4 address. Use an unused ID from 1 to 65535."
-            yield context.at(line, "value").warning("nodeid-zero", "Node ID 0 is reserved.", why)
+            yield context.at(line, "value").warning(
+                "nodeid-zero", "Node ID 0 is reserved.", why, fix=_new_nodeid(context, line)
+            )
         # pcs uses an address as the name if the node was given by address, and Pacemaker accepts that.
         if key == "nodelist.node.name" and line.value and address_problem(to_display(line.value)):
             why = "corosync and Pacemaker identify a node by the output of `uname -n` on that node."
             message = f"{to_display(line.value)} is not a valid host name."
-            yield context.at(line, "value").warning("name-unusable", message, why)
+            yield context.at(line, "value").warning(
+                "name-unusable", message, why, fix=joined_fix(context.document, line)
+            )
     yield from _addresses(context)
+    yield from _shared_addresses(context)
+    if context.release.grammar >= 3:
+        yield from _mixed_families(context)
     yield from _missing_addresses(context)
     yield from _swapped(context)
     yield from _node_count(context)
@@ -53,28 +64,53 @@ def _node_count(context: LintContext) -> Iterator[Diagnostic]:
         why = (
             f"Clusters of more than {_MANY_NODES} nodes are rare. The token timeout grows to {context.timers.token} ms."
         )
-        yield place.warning("many-nodes", f"The nodelist has {count} nodes.", why)
+        yield place.info("many-nodes", f"The nodelist has {count} nodes.", why)
     elif count == 1:
         yield place.info("single-node", "The nodelist has only one node.", "If this node fails, the cluster is down.")
 
 
-def _duplicates(context: LintContext, name: str, what: str, consequence: str) -> Iterator[Diagnostic]:
-    first: dict[str, int] = {}
-    for section in context.sections_at("nodelist.node"):
+def _duplicate_names(context: LintContext) -> Iterator[Diagnostic]:
+    machines = Machines(context)
+    for same in _sharing(context, "name"):
+        # A node whose addresses belong to another machine has the wrong name.
+        right = min(same, key=lambda pair: bool(machines.unlisted_owner(pair[0])))[1]
+        why = f"The other occurrence is at line {right.number}. corosync may identify the wrong node as the local node."
+        for _, line in same:
+            if line is not right:
+                message = f"Another node has the name {to_display(line.value)}."
+                yield context.at(line, "value").error("name-twice", message, why)
+
+
+def _duplicate_nodeids(context: LintContext) -> Iterator[Diagnostic]:
+    for same in _sharing(context, "nodeid"):
+        # IDs usually count the nodes, so the node at the matching position keeps its ID.
+        right = max(same, key=lambda pair: pair[0].nodeid == pair[0].position + 1)[1]
+        why = f"The other occurrence is at line {right.number}. Duplicate node IDs break the cluster."
+        for _, line in same:
+            if line is not right:
+                message = f"Another node has nodeid {to_display(line.value)}."
+                yield context.at(line, "value").error("nodeid-twice", message, why, fix=_new_nodeid(context, line))
+
+
+def _new_nodeid(context: LintContext, line: ConfLine) -> Fix | None:
+    nodeid = free_nodeid(context.document, line)
+    # Only the operator knows whether the node already runs with its ID.
+    return replace(write_value(line, str(nodeid)), is_choice=True) if nodeid else None
+
+
+def _sharing(context: LintContext, name: str) -> list[list[tuple[ConfNode, ConfLine]]]:
+    """Return the groups of nodes that have the same value of an option, each node with its line."""
+    groups: dict[str, list[tuple[ConfNode, ConfLine]]] = {}
+    for node, section in zip(context.nodes, context.sections_at("nodelist.node"), strict=True):
         line = section.option(name)
-        if line is None or not line.value:
-            continue
-        value = line.value.lstrip("+0") or "0" if name == "nodeid" else line.value
-        if value in first:
-            message = f"Another node has {what} {to_display(line.value)}."
-            why = f"The other occurrence is at line {first[value]}. {consequence}"
-            yield context.at(line, "value").error(f"{name}-twice", message, why)
-        first.setdefault(value, line.number)
+        if line is not None and line.value:
+            value = line.value.lstrip("+0") if name == "nodeid" else line.value
+            groups.setdefault(value, []).append((node, line))
+    return [group for group in groups.values() if len(group) > 1]
 
 
 def _addresses(context: LintContext) -> Iterator[Diagnostic]:
     limit = MAX_LINKS if context.release.grammar >= 3 else 2
-    seen: dict[Address | str, int] = {}
     networks: dict[object, PlacedAddress] = {}
     for placed in context.addresses:
         line = placed.line
@@ -86,10 +122,6 @@ def _addresses(context: LintContext) -> Iterator[Diagnostic]:
         if placed.link >= limit:
             message = f"There is no link {placed.link}."
             yield context.at(line, "key").error("link-number", message, f"Link numbers range from 0 to {limit - 1}.")
-        before = seen.setdefault(address or line.value.lower(), line.number)
-        if before != line.number:
-            why = f"Line {before} has the same address. corosync accepts this, but the cluster will not work."
-            yield place.error("address-twice", f"{shown} is also the address of another node or link.", why)
         if address is not None and (fault := address_problem(line.value)):
             is_short = line.value.count(".") < 3
             intended = intended_address(line.value)
@@ -110,7 +142,7 @@ def _addresses(context: LintContext) -> Iterator[Diagnostic]:
             )
             yield place.warning("address-link-local", f"{shown} is a link-local address.", why)
         if address is not None and placed.node.position == 0:
-            other = networks.setdefault(_network(address), placed)
+            other = networks.setdefault(network_of(address), placed)
             if other.link != placed.link:
                 why = (
                     f"The other address is at line {other.line.number}. Links are redundant only if they use different "
@@ -120,23 +152,60 @@ def _addresses(context: LintContext) -> Iterator[Diagnostic]:
                 yield place.warning("addresses-one-network", message, why)
 
 
-def _network(address: Address) -> tuple[int, int]:
-    """Return an identifier of an address's probable network, assuming /24 for IPv4 and /64 for IPv6."""
-    return address.version, int(address) >> (8 if address.version == 4 else 64)
+def _usual_networks(context: LintContext) -> dict[int, object]:
+    """Return the network that most nodes use, for each link."""
+    networks: dict[int, Counter[object]] = {}
+    for placed in context.addresses:
+        if placed.address is not None:
+            networks.setdefault(placed.link, Counter())[network_of(placed.address)] += 1
+    return {link: found.most_common(1)[0][0] for link, found in networks.items()}
+
+
+def _shared_addresses(context: LintContext) -> Iterator[Diagnostic]:
+    """Report each address that occurs more than once, except at the place where it is most likely right."""
+    uses: dict[Address | str, list[PlacedAddress]] = {}
+    for placed in context.addresses:
+        if placed.line.value:
+            uses.setdefault(placed.address or placed.line.value.lower(), []).append(placed)
+    shared = [same for same in uses.values() if len(same) > 1]
+    usual = _usual_networks(context) if shared else {}
+    machines = Machines(context)
+
+    def plausibility(placed: PlacedAddress) -> tuple[bool, bool]:
+        fits_link = placed.address is not None and network_of(placed.address) == usual[placed.link]
+        return placed.address in machines.addresses_of(placed.node), fits_link
+
+    for same in shared:
+        right = max(same, key=plausibility)
+        why = f"Line {right.line.number} has the same address. corosync accepts this, but the cluster will not work."
+        for placed in same:
+            if placed is not right:
+                message = f"{to_display(placed.line.value)} is also the address of another node or link."
+                yield context.at(placed.line, "value").error("address-twice", message, why)
+
+
+def _mixed_families(context: LintContext) -> Iterator[Diagnostic]:
+    """Report the addresses whose IP version differs from that of most nodes on their link."""
+    versions: dict[int, list[int]] = {}
+    for placed in context.addresses:
+        if placed.address is not None:
+            versions.setdefault(placed.link, []).append(placed.address.version)
+    usual = {link: max(dict.fromkeys(found), key=found.count) for link, found in versions.items()}
+    for placed in context.addresses:
+        if placed.address is not None and placed.address.version != usual[placed.link]:
+            message = f"Nodes for link {placed.link} have different IP families."
+            why = f"This address is IPv{placed.address.version}, but the link uses IPv{usual[placed.link]}."
+            yield context.at(placed.line, "value").error("families", message, why)
 
 
 def _swapped(context: LintContext) -> Iterator[Diagnostic]:
     """Report nodes whose addresses on two links are swapped, so that one network failure affects both links."""
-    networks: dict[int, Counter[object]] = {}
-    for placed in context.addresses:
-        if placed.address is not None:
-            networks.setdefault(placed.link, Counter())[_network(placed.address)] += 1
-    usual = {link: found.most_common(1)[0][0] for link, found in networks.items()}
+    usual = _usual_networks(context)
     by_node = (tuple(placed) for _, placed in groupby(context.addresses, attrgetter("node.position")))
     for one, other in (pair for placed in by_node for pair in combinations(placed, 2)):
         if one.address is None or other.address is None or one.link == other.link:
             continue
-        if usual[one.link] == _network(other.address) != _network(one.address) == usual[other.link]:
+        if usual[one.link] == network_of(other.address) != network_of(one.address) == usual[other.link]:
             message = f"ring{one.link}_addr and ring{other.link}_addr of this node appear to be swapped."
             why = "Each link then spans two networks, and a single cable failure takes both links down."
             edits = (one.line.with_value(other.line.value), other.line.with_value(one.line.value))
@@ -175,8 +244,29 @@ def _is_loopback(text: str) -> bool:
 
 def _missing_addresses(context: LintContext) -> Iterator[Diagnostic]:
     """Report nodes that lack an address on some link. The daemon reports this only for the local node."""
-    links = {placed.link for placed in context.addresses}
+    users = Counter(link for node in context.nodes for link in node.addresses)
+    # If only a few nodes have a link, their lines are more likely wrong than all other nodes.
+    rare = {link for link, count in users.items() if 2 * count < len(context.nodes)}
+    links = users.keys() - rare
+    renumbered = set()
+    for placed in context.addresses:
+        lacking = sorted(links - placed.node.addresses.keys())
+        if placed.link not in rare:
+            continue
+        fix = None
+        if len(lacking) == 1 and len(placed.node.addresses) == len(links):
+            fix = write_key(placed.line, f"ring{lacking[0]}_addr")
+            renumbered.add(placed.node.position)
+        message = f"Most nodes have no {placed.line.key}."
+        why = "Every node needs an address on each link. Add the link to the other nodes, or remove it here."
+        place = context.at(placed.line, "key")
+        if context.release.grammar >= 3:
+            yield place.error("link-count", message, why, stage="start", fix=fix)
+        else:
+            yield place.warning("link-count", message, why, fix=fix)
     for node in context.nodes:
+        if node.position in renumbered:
+            continue
         missing = ", ".join(f"ring{link}_addr" for link in sorted(links - node.addresses.keys()))
         place = context.at(node.line, "key")
         message = f"This node has no {missing}."
@@ -194,7 +284,6 @@ def _missing_addresses(context: LintContext) -> Iterator[Diagnostic]:
 def lint_links(context: LintContext) -> Iterator[Diagnostic]:
     """Report problems with links and the transport, such as unused interface sections, multicast and IP families."""
     yield from _interfaces(context)
-    yield from _unassigned_addresses(context)
     yield from _families(context)
     transport = context.option("totem.transport")
     if context.transport == "udp":
@@ -209,14 +298,14 @@ def lint_links(context: LintContext) -> Iterator[Diagnostic]:
     for _, line, key in context.options:
         if key == "totem.interface.knet_transport" and line.value == "sctp":
             why = "Use knet_transport: udp, which is the default."
-            yield context.at(line, "value").warning("sctp", "sctp is deprecated since corosync 3.1.10.", why)
+            yield context.at(line, "value").info("sctp", "sctp is deprecated since corosync 3.1.10.", why)
     if context.transport in ("udp", "udpu") and context.release.grammar >= 3:
         why = (
             "Use transport: knet. In a running cluster, `corotui ready --apply` makes that change, which restarts "
             "corosync on all nodes simultaneously."
         )
         message = f"corosync 3.2 no longer supports the {context.transport} transport."
-        yield context.at(transport, "value").warning("transport-ends", message, why)
+        yield context.at(transport, "value").info("transport-ends", message, why)
 
 
 def _families(context: LintContext) -> Iterator[Diagnostic]:
@@ -259,28 +348,11 @@ def _interfaces(context: LintContext) -> Iterator[Diagnostic]:
         if first != section.head.number and any(line is not given for line in section.options):
             why = f"The first is at line {first}. If both sections set an option, this section takes precedence."
             yield place.warning("link-twice", f"There is a second interface section for link {number}.", why)
-        if context.nodes and used and number not in used and number < MAX_LINKS:
+        # With multicast in 2.x, a ring needs only its bindnetaddr.
+        is_bound = not is_v3 and context.transport == "udp" and section.option("bindnetaddr") is not None
+        if context.nodes and used and number not in used and number < MAX_LINKS and not is_bound:
             why = f"No node has a ring{number}_addr. corosync 3 does not start if the section contains other options."
             yield place.warning("link-unused", f"No node uses link {number}.", why)
-
-
-def _unassigned_addresses(context: LintContext) -> Iterator[Diagnostic]:
-    """Report addresses in the nodelist that are not configured on their node."""
-    host = context.environment.host
-    known = dict(context.environment.addresses)
-    if host is not None and host.addresses is not None and host.hostname is not None:
-        known[host.hostname] = host.addresses
-    for node, addresses in list(known.items()):
-        known.setdefault(node.partition(".")[0], addresses)
-    for placed in context.addresses:
-        own = {parse_address(text.partition("/")[0]) for text in known.get(placed.node.name, ())}
-        if own and placed.address is not None and placed.address not in own:
-            why = (
-                "With knet this link stays down, and with udpu corosync does not start. Correct the address, or "
-                "assign it to an interface."
-            )
-            message = f"{placed.node.name} does not have the address {placed.line.value}."
-            yield context.at(placed.line, "value").error("address-elsewhere", message, why)
 
 
 _MAY_CARRY_MULTICAST = frozenset({"openstack", "digitalocean", "oracle", "alibaba", "vultr", "scaleway"})
@@ -316,7 +388,14 @@ def lint_timers(context: LintContext) -> Iterator[Diagnostic]:
             "cluster. Remove consensus to let corosync calculate it."
         )
         message = f"consensus ({times.consensus} ms) is too short for a token timeout of {times.token} ms."
-        severity = Severity.ERROR if times.consensus < times.token else Severity.WARNING
+        # corosync.conf(5): the risk grows once consensus is below the token timeout. Many files have 1.2 times their
+        # token option, which token_coefficient overtakes by a few percent with three nodes.
+        if times.consensus < _base_token(context):
+            severity = Severity.ERROR
+        elif times.consensus < times.token * 0.95:
+            severity = Severity.WARNING
+        else:
+            severity = Severity.INFO
         place = context.at(consensus, "value")
         yield place.diagnostic(severity, "consensus-short", message, why, fix=remove_line(consensus))
     yield from _token(context)
@@ -355,12 +434,18 @@ def _cloud_fix(context: LintContext, platform: CloudPlatform) -> Fix | None:
     return Fix(f"{fix.title}, and let corosync calculate consensus", tuple(edits))
 
 
+def _base_token(context: LintContext) -> int:
+    """Return the token timeout without the part that token_coefficient adds."""
+    members = max((link.member_count for link in context.links), default=0)
+    return context.timers.token - context.timers.coefficient * max(members - 2, 0)
+
+
 def _token(context: LintContext) -> Iterator[Diagnostic]:
     times = context.timers
     line = context.option("totem.token")
     version = context.option("totem.version")
     members = max((link.member_count for link in context.links), default=0)
-    base = times.token - times.coefficient * max(members - 2, 0)
+    base = _base_token(context)
     part: Part = "key" if line is None else "value"
     place = context.at(line or version, part)
     latency = context.environment.latency_ms
@@ -410,15 +495,14 @@ def lint_security(context: LintContext) -> Iterator[Diagnostic]:
         )
         if is_knet:
             why += " Set crypto_cipher: aes256 and crypto_hash: sha256, and install the same authkey on all nodes."
-        severity = Severity.WARNING if is_knet or release.grammar < 3 else Severity.INFO
         place = context.at(cipher or secauth or head, "key")
-        yield place.diagnostic(severity, "unencrypted", "Cluster traffic is not encrypted.", why)
+        yield place.info("unencrypted", "Cluster traffic is not encrypted.", why)
     if release.enforces_encryption and cipher is None and secauth is None:
         why = (
             "This release encrypts by default, so it cannot communicate with nodes that run an older release. Set "
             "crypto_cipher: aes256 and crypto_hash: sha256."
         )
-        yield context.at(head, "key").warning("cipher-missing", "crypto_cipher is not set.", why)
+        yield context.at(head, "key").info("cipher-missing", "crypto_cipher is not set.", why)
     if cipher is not None and is_ignored_cipher(cipher.value, release):
         short = cipher.value.removesuffix("-cbc").replace("-", "")
         what = f"corosync ignores {cipher.value}, so the cipher is {effective_crypto(context.cmap, release)[0]}."
@@ -437,10 +521,15 @@ def lint_security(context: LintContext) -> Iterator[Diagnostic]:
             yield place.info("weak-hash", f"{line.value} is a weak algorithm.", why, fix=fix)
     if secauth is not None and cipher is not None and digest is not None:
         why = "crypto_cipher and crypto_hash override it. Remove secauth."
-        yield context.at(secauth, "key").info("secauth", "secauth has no effect.", why, fix=remove_line(secauth))
+        place = context.at(secauth, "key")
+        if secauth.value == "on" and cipher.value == digest.value == "none" and release.grammar >= 2:
+            why = "crypto_cipher: none and crypto_hash: none override it. To encrypt, remove both on all nodes."
+            yield place.warning("secauth", "secauth is on, but cluster traffic is not encrypted.", why)
+        elif release.grammar >= 2:
+            yield place.info("secauth", "secauth has no effect.", why, fix=remove_line(secauth))
     if key is not None:
         why = f"This file is often world-readable. Move the key to {AUTHKEY_PATH}, with owner root and mode 0400."
-        yield context.at(key, "key").warning("key-inline", "The encryption key is stored in corosync.conf.", why)
+        yield context.at(key, "key").info("key-inline", "The encryption key is stored in corosync.conf.", why)
     if release.grammar >= 2 and context.nodes:
         place = context.at(head, "key")
         if context.option("totem.cluster_name") is None:

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from corotui.conf.diagnostic import Diagnostic, write_key
 from corotui.conf.lint.context import LintContext
+from corotui.conf.severity import Severity
 from corotui.conf.syntax import ConfLine, to_display
 
 _SECTIONS = ("logging", "logging.logger_subsys", "logging.logging_daemon")
@@ -37,7 +38,10 @@ def _logfile(context: LintContext) -> Iterator[Diagnostic]:
     logfile = context.option("logging.logfile")
     if to_logfile is not None and to_logfile.value in ("yes", "on") and logfile is None:
         why = "No log file is written. Set logfile; its directory must exist."
-        yield context.at(to_logfile).warning("logfile-missing", "to_logfile is enabled, but logfile is not set.", why)
+        # Nothing is lost while syslog gets the messages.
+        severity = Severity.WARNING if context.cmap.text("logging.to_syslog") in ("no", "off") else Severity.INFO
+        message = "to_logfile is enabled, but logfile is not set."
+        yield context.at(to_logfile).diagnostic(severity, "logfile-missing", message, why)
     switches = (to_logfile, context.option("logging.to_file"))
     is_off = all(line is None or line.value in ("no", "off") for line in switches)
     if logfile is not None and logfile.value and is_off:
@@ -50,7 +54,7 @@ def _subsystem(context: LintContext, line: ConfLine) -> Iterator[Diagnostic]:
     place = context.at(line, "value")
     if not name or "." in name:
         why = "corosync ignores the section if the name is empty or contains a dot."
-        yield place.warning("subsys-unknown", f"{name!r} is not a valid subsystem name.", why)
+        yield place.info("subsys-unknown", f"{name!r} is not a valid subsystem name.", why)
     elif name not in _SUBSYSTEMS and name not in _SUBSYSTEMS_V1:
         why = "The section has no effect. Subsystems have names such as TOTEM, QUORUM, MAIN, CFG and KNET."
         yield place.info("subsys-unknown", f"corosync has no subsystem {name}.", why)

@@ -97,7 +97,7 @@ def _two_node(context: LintContext, quorum: QuorumConfig, count: int) -> Iterato
             "Each node could start alone, become quorate and fence the other node. Remove wait_for_all; two_node "
             "enables it by default."
         )
-        yield context.at(wait).warning("wait-for-all-off", "two_node is set, but wait_for_all is disabled.", why)
+        yield context.at(wait).info("wait-for-all-off", "two_node is set, but wait_for_all is disabled.", why)
 
 
 def _two_nodes_without_majority(context: LintContext, provider: ConfLine) -> Diagnostic:
@@ -165,6 +165,7 @@ def _votes(context: LintContext, quorum: QuorumConfig) -> Iterator[Diagnostic]:
             severity = Severity.WARNING
             why = f"With the {quorum.votes} votes of {owners}, quorum should be {usual}, not {needed}."
             if needed == usual:
+                severity = Severity.INFO
                 why = f"Quorum is {usual} with or without this option, until a node is added or removed."
         why += " Remove expected_votes to let corosync calculate it from the nodelist."
         message = f"expected_votes is {quorum.expected}, but the votes of {owners} total {quorum.votes}."

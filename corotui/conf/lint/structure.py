@@ -5,8 +5,10 @@ from collections.abc import Iterator
 from corotui.conf import options
 from corotui.conf.cmap import FULL_PATH_SINCE, REPEATABLE_SECTIONS_V1
 from corotui.conf.diagnostic import Diagnostic
+from corotui.conf.line_fixes import statement_fix
 from corotui.conf.lint.context import LintContext
-from corotui.conf.syntax import to_display
+from corotui.conf.severity import Severity
+from corotui.conf.syntax import NOT_A_STATEMENT, to_display
 
 
 def lint_structure(context: LintContext) -> Iterator[Diagnostic]:
@@ -16,6 +18,20 @@ def lint_structure(context: LintContext) -> Iterator[Diagnostic]:
     elif context.release < FULL_PATH_SINCE:
         yield from _sections_in_nodes(context)
     yield from _dotted_names(context)
+    if context.release.grammar < 3:
+        yield from _skipped_lines(context)
+
+
+def _skipped_lines(context: LintContext) -> Iterator[Diagnostic]:
+    """Report lines that are neither an option nor a section. parse_section in exec/coroparse.c of 2.4 skips them."""
+    for line in context.document.lines:
+        if line.problem != NOT_A_STATEMENT:
+            continue
+        fix = statement_fix(context.document, line)
+        is_option = fix is not None and context.document.line_text(line.number).lstrip()[:1].isalpha()
+        severity = Severity.WARNING if is_option else Severity.INFO
+        message = f"corosync {context.release} skips this line, because it is neither an option nor a section."
+        yield context.at(line).diagnostic(severity, "bare-word", message, "corosync 3 rejects it.", fix=fix)
 
 
 def _repeated_sections(context: LintContext) -> Iterator[Diagnostic]:

@@ -223,6 +223,7 @@ def find_by_map_key(key: str) -> Option | None:
     return find(key)
 
 
+@lru_cache(maxsize=256)
 def options_in_section(section: str, release: Version) -> tuple[Option, ...]:
     """Return the options that the given corosync release reads in a section."""
     return tuple(option for option in all_options() if option.section == section and option.is_known(release))

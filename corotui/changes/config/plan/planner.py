@@ -37,6 +37,7 @@ from corotui.changes.config.proxmox.plan import with_publisher
 from corotui.cluster.finding import Severity
 from corotui.cluster.model import Cluster
 from corotui.conf import summary
+from corotui.conf.codes import CODE_INFO
 from corotui.conf.constants import CONF_PATH
 from corotui.conf.summary import file_mode
 from corotui.diagnosis.resets.consequences import Layer
@@ -306,5 +307,6 @@ def _warnings(inputs: PlanInputs, plan: Plan) -> Iterator[str]:
             continue  # already reported as a refusal
         # Stage "wrong" means that corosync accepts the setting but does not behave as the author intended.
         is_misleading = diagnostic.severity is Severity.ERROR and diagnostic.stage == "wrong"
-        if diagnostic.severity is Severity.WARNING or is_misleading:
+        is_noted = diagnostic.severity is Severity.INFO and "in_plan" in CODE_INFO[diagnostic.code]
+        if diagnostic.severity is Severity.WARNING or is_misleading or is_noted:
             yield f"corosync.conf:{diagnostic.line}: {diagnostic.message}"
