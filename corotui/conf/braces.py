@@ -34,10 +34,13 @@ class _Fit(NamedTuple):
     """Closing braces without a section. The length of the outline stands for a section that is never closed."""
     misplaced: list[int]
     misindented: list[int]
+    """Entries that are not indented deeper than their section, and closing braces that are not aligned with it."""
+    uneven: list[int]
+    """Entries whose indentation differs from that of the previous entry in their section."""
 
     @property
-    def cost(self) -> tuple[int, int, int]:
-        return len(self.unmatched), len(self.misplaced), len(self.misindented)
+    def cost(self) -> tuple[int, ...]:
+        return tuple(map(len, self))
 
 
 class _Repair(NamedTuple):
@@ -86,12 +89,20 @@ def _belongs(path: str, kind: LineKind, name: str) -> bool:
     return kind == "item" and options.find(child_path(path, name)) is not None
 
 
+@lru_cache(maxsize=4096)
+def _has_a_place(name: str) -> bool:
+    """False for unknown names and stray text, which fit no section and so say nothing about the braces."""
+    word = name.rstrip(" \t([")
+    return word in ("", ")", "]") or bool(options.find_by_name(word))
+
+
 def _fit(outline: Sequence[_Entry]) -> _Fit:
-    fit = _Fit([], [], [])
+    fit = _Fit([], [], [], [])
     stack: list[tuple[str, int, set[str]]] = []  # the path, the indentation and the options of each outer section
     path = ""
     width = -1
     seen: set[str] = set()
+    sibling: int | None = None  # the indentation of the previous entry in this section
     is_indented = any(entry.indent for entry in outline)
     for index, (kind, name, indent, _) in enumerate(outline):
         if kind == "close":
@@ -100,13 +111,18 @@ def _fit(outline: Sequence[_Entry]) -> _Fit:
                 continue
             if len(indent) != width:
                 fit.misindented.append(index)
+            sibling = width
             path, width, seen = stack.pop()
             continue
-        if name in seen or not _belongs(path, kind, name):
+        if name in seen or (not _belongs(path, kind, name) and _has_a_place(name)):
             fit.misplaced.append(index)
         if is_indented and (len(indent) <= width or (indent and not stack)):
             fit.misindented.append(index)
+        if sibling not in (None, len(indent)):
+            fit.uneven.append(index)
+        sibling = len(indent)
         if kind == "open":
+            sibling = None
             stack.append((path, width, seen))
             path, width, seen = child_path(path, name), len(indent), set()
         else:

@@ -172,6 +172,7 @@ def intended_address(text: str) -> str:
     return str(address) if address is not None and address.version == 6 else ""
 
 
+@lru_cache(maxsize=8192)
 def address_problem(text: str) -> str:
     """Describe what is wrong with an address or host name. Return "" if the text is valid.
 

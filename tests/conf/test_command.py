@@ -296,10 +296,23 @@ def test_set_refuses_a_value_that_crashes_corosync(key: str, value: int, file: P
 
 def test_json_lists_secondary_codes_after_their_cause(file: Path, run: Conf) -> None:
     file.write_bytes(conf("transport: udpu\nrrp_mode: passive"))
-    cause, *others = json.loads(run("check", file, "--json", exit_code=1).out)["diagnostics"]
+    cause, *others = json.loads(run("check", file, "--corosync", "3.1.7", "--json", exit_code=1).out)["diagnostics"]
     assert (cause["code"], cause["secondary"]) == ("older-release", False)
     assert {"crypto-transport", "other-release-option"} <= {item["code"] for item in others if item["secondary"]}
-    assert "[crypto-transport]" not in run("check", file, exit_code=1).out
+    assert "[crypto-transport]" not in run("check", file, "--corosync", "3.1.7", exit_code=1).out
+
+
+def test_check_uses_the_release_that_the_file_was_written_for(file: Path, run: Conf) -> None:
+    file.write_bytes(conf("transport: udpu\nrrp_mode: passive"))
+    result = json.loads(run("check", file, "--json").out)
+    assert (result["corosync"], result["verdict"]["start"]) == ("2.4.6", "runs")
+    assert (result["diagnostics"][0]["code"], result["diagnostics"][0]["severity"]) == ("older-release", "info")
+
+
+def test_set_prints_the_notes_that_it_introduces(file: Path, run: Conf) -> None:
+    file.write_bytes(conf(crypto="secauth: on"))
+    output = run("set", file, "totem.secauth", "off")
+    assert "not encrypted" in output.out + output.err
 
 
 def test_explain_lists_defaults_by_the_first_release_that_has_them(run: Conf) -> None:

@@ -192,6 +192,15 @@ def test_fix_restores_a_deleted_brace_with_its_indentation_and_line_ending(numbe
     assert apply_fixes(parse(data))[0].text == GOOD.replace("\n", "\r\n")
 
 
+def test_unknown_options_and_stray_text_do_not_mislead_the_search_for_a_brace() -> None:
+    tags = {45: "        debug: off\n        tags: enter"}
+    data = edited({**tags, 46: None})
+    assert marks(data)[0].fix.apply(data) == edited(tags)
+    stray = {1: "one\ntwo\nthree\ntotem {"}
+    data = edited({**stray, 9: None})
+    assert marks(data)[0].fix.apply(data) == edited(stray)
+
+
 def test_two_missing_braces_are_both_marked() -> None:
     assert [(item.code, item.line) for item in marks(edited({21: None, 39: None}))] == [
         ("brace-missing", 21),

@@ -41,12 +41,6 @@ def test_setting_of_a_working_cluster_is_a_note(code: str) -> None:
         ("value-ignored", "3.1.7", conf(crypto="secauth: no"), conf(crypto="secauth: yes")),
         ("secauth", "3.1.7", conf("secauth: on"), conf(crypto="secauth: on\ncrypto_cipher: none\ncrypto_hash: none")),
         (
-            "consensus-short",
-            "3.1.7",
-            conf("token: 3000\nconsensus: 3600"),
-            conf("token: 3000\nconsensus: 3600", nodes=FOUR),
-        ),
-        (
             "logfile-missing",
             "3.1.7",
             conf(rest="logging {\nto_logfile: yes\n}"),
@@ -71,6 +65,14 @@ def test_setting_of_a_working_cluster_is_a_note(code: str) -> None:
 def test_severity_depends_on_the_consequence(code: str, release: str, harmless: bytes, harmful: bytes) -> None:
     assert severities(harmless, code, release) == ["info"]
     assert severities(harmful, code, release) == ["warning"]
+
+
+@pytest.mark.parametrize(
+    ("consensus", "count", "severity"), [(3600, 3, "info"), (3000, 2, "info"), (2999, 2, "error"), (3600, 4, "error")]
+)
+def test_consensus_is_an_error_only_clearly_below_the_token_timeout(consensus: int, count: int, severity: str) -> None:
+    data = conf(f"token: 3000\nconsensus: {consensus}", nodes=FOUR[:count])
+    assert severities(data, "consensus-short") == [severity]
 
 
 @pytest.mark.parametrize(

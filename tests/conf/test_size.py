@@ -92,6 +92,6 @@ def test_largest_cluster_and_long_comments_are_within_the_limits() -> None:
     assert find_excess(nodes(384, links=8) + b"# {\n" * 7_000) is None
 
 
-@pytest.mark.parametrize(("count", "severity"), [(384, "warning"), (385, "error")])
+@pytest.mark.parametrize(("count", "severity"), [(384, "info"), (385, "error")])
 def test_more_nodes_than_corosync_supports_is_an_error(count: int, severity: str) -> None:
     assert [item.severity for item in check(parse(nodes(count))) if item.code == "many-nodes"] == [severity]

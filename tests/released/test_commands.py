@@ -19,6 +19,12 @@ CONF_CODES = cases("conf-codes.jsonl", "code")
 LIMITS = cases("limits.jsonl", "limit")
 KEYS = document(INTERFACE, "json-keys.json")
 REMOVED_KEYS = {"/options[]/defaults/main"}
+NOW_NOTES = {
+    *("cipher-missing", "ignored-with-nodelist", "key-inline", "logfile-missing", "many-nodes", "sctp"),
+    *("other-release-option", "other-release-section", "transport-ends", "unencrypted", "wait-for-all-off"),
+    "consensus-short",
+}
+"""The codes whose recorded input was a warning in 0.6.0, and is a note now. The changelog has the upgrade step."""
 
 
 @pytest.fixture
@@ -40,7 +46,7 @@ def test_conf_check_emits_released_code(name: str, run: Run) -> None:
     case = CONF_CODES[name]
     exit_code, (checked,) = run(case["words"], case["files"])
     found = [(diagnostic["code"], diagnostic["severity"]) for diagnostic in checked["diagnostics"]]
-    assert (case["code"], case["severity"]) in found
+    assert (case["code"], "info" if name in NOW_NOTES else case["severity"]) in found
     assert exit_code == case["exit code"]
 
 

@@ -390,12 +390,8 @@ def lint_timers(context: LintContext) -> Iterator[Diagnostic]:
         message = f"consensus ({times.consensus} ms) is too short for a token timeout of {times.token} ms."
         # corosync.conf(5): the risk grows once consensus is below the token timeout. Many files have 1.2 times their
         # token option, which token_coefficient overtakes by a few percent with three nodes.
-        if times.consensus < _base_token(context):
-            severity = Severity.ERROR
-        elif times.consensus < times.token * 0.95:
-            severity = Severity.WARNING
-        else:
-            severity = Severity.INFO
+        is_overtaken = times.consensus < max(_base_token(context), times.token * 0.95)
+        severity = Severity.ERROR if is_overtaken else Severity.INFO
         place = context.at(consensus, "value")
         yield place.diagnostic(severity, "consensus-short", message, why, fix=remove_line(consensus))
     yield from _token(context)
