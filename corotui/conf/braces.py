@@ -105,26 +105,27 @@ def _fit(outline: Sequence[_Entry]) -> _Fit:
     sibling: int | None = None  # the indentation of the previous entry in this section
     is_indented = any(entry.indent for entry in outline)
     for index, (kind, name, indent, _) in enumerate(outline):
+        column = len(indent.expandtabs())
         if kind == "close":
             if not stack:
                 fit.unmatched.append(index)
                 continue
-            if len(indent) != width:
+            if column != width:
                 fit.misindented.append(index)
             sibling = width
             path, width, seen = stack.pop()
             continue
         if name in seen or (not _belongs(path, kind, name) and _has_a_place(name)):
             fit.misplaced.append(index)
-        if is_indented and (len(indent) <= width or (indent and not stack)):
+        if is_indented and (column <= width or (indent and not stack)):
             fit.misindented.append(index)
-        if sibling not in (None, len(indent)):
+        if sibling not in (None, column):
             fit.uneven.append(index)
-        sibling = len(indent)
+        sibling = column
         if kind == "open":
             sibling = None
             stack.append((path, width, seen))
-            path, width, seen = child_path(path, name), len(indent), set()
+            path, width, seen = child_path(path, name), column, set()
         else:
             seen.add(name)
     fit.unmatched.extend([len(outline)] * len(stack))
