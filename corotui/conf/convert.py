@@ -282,7 +282,8 @@ def complete_nodes(document: Document, names: Mapping[str, str]) -> Document:
 def _complete_nodes(document: Document, out: Conversion, names: Mapping[str, str]) -> Iterator[TextEdit]:
     """Yield edits that add missing node names and IDs, and that replace IDs above 65535."""
     nodes = conf_nodes(document)
-    free = iter(sorted(set(range(1, 65536)) - {node.nodeid for node in nodes}))
+    taken = {node.nodeid for node in nodes}
+    free = (nodeid for nodeid in range(1, 65536) if nodeid not in taken)
     several = len({link for node in nodes for link in node.addresses}) > 1
     for section, node in zip(document.sections("nodelist.node"), nodes, strict=True):
         first = next((line for line in section.options if RING_ADDRESS.fullmatch(line.key)), None)

@@ -113,8 +113,13 @@ def _disable_encryption(rewrite: Rewrite) -> None:
     document = rewrite.document
     if not is_encrypted(document.cmap(rewrite.release), rewrite.release):
         return
-    comments = [line for line in document.lines if document.line_text(line.number).strip() == AUTHKEY_COMMENT]
-    rewrite.document = edit.splice(document, [line.without() for line in comments]).document
+    # The existing lines change in one edit, because each edit parses the file again.
+    comments = [line for line in document.lines if line.kind == "comment"]
+    edits = [line.without() for line in comments if document.line_text(line.number).strip() == AUTHKEY_COMMENT]
+    for key in ("totem.crypto_cipher", "totem.crypto_hash"):
+        if line := document.options_by_key.get(key):
+            edits.append(line.with_value("none"))
+    rewrite.document = edit.splice(document, edits).document
     rewrite.remove("totem.secauth")
     rewrite.set("totem.crypto_cipher", "none")
     rewrite.set("totem.crypto_hash", "none")

@@ -117,6 +117,10 @@ def test_enabling_encryption_lets_upgraded_node_rejoin() -> None:
     assert codes(plan(PLAIN, running, upgraded)) == ["not-ready"]
 
 
+def test_plan_warns_of_unencrypted_traffic_although_it_is_only_a_note() -> None:
+    assert len(plan(PLAIN).warnings) == len(plan(CONF).warnings) + 1
+
+
 def test_missing_corosync_is_installed_in_first_step() -> None:
     result = plan(CONF, other={"node2": facts("node2", version="")})
     assert [node.needs_install for node in result.nodes] == [False, True, False]
