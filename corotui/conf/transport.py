@@ -116,9 +116,8 @@ def _disable_encryption(rewrite: Rewrite) -> None:
     # The existing lines change in one edit, because each edit parses the file again.
     comments = [line for line in document.lines if line.kind == "comment"]
     edits = [line.without() for line in comments if document.line_text(line.number).strip() == AUTHKEY_COMMENT]
-    for key in ("totem.crypto_cipher", "totem.crypto_hash"):
-        if line := document.options_by_key.get(key):
-            edits.append(line.with_value("none"))
+    settings = (document.options_by_key.get(key) for key in ("totem.crypto_cipher", "totem.crypto_hash"))
+    edits += [line.with_value("none") for line in settings if line is not None]
     rewrite.document = edit.splice(document, edits).document
     rewrite.remove("totem.secauth")
     rewrite.set("totem.crypto_cipher", "none")
