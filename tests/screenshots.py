@@ -49,7 +49,7 @@ from corotui.practice.lifecycle import load_running
 from corotui.practice.model import BMC_USER, PracticeCluster
 from corotui.workflow.clusters import ClusterOverview
 from corotui.workflow.fencing_stage import FencingStage, fencing_stage
-from corotui.workflow.state import Step, WorkflowState
+from corotui.workflow.state import WorkflowState
 from tests.support import console_states
 from tests.support.nodes.disasters import Site, open_site
 from tests.support.nodes.key_rotation import add_orders, rotate_keys
@@ -190,14 +190,17 @@ async def take_list(folder: Path) -> None:
         async with app.run_test(size=SIZE) as pilot:
             await pilot.pause(0.5)
             save(app, folder / "clusters.svg")
+            Path(home, "ec2.pem").touch()
+            await pilot.press("n", *"shop", "tab", *"10.0.0.[11-13]", "tab", *"ec2-user", "tab", *"~/ec2.pem")
+            await pilot.pause(0.5)
+            save(app, folder / "new-cluster.svg")
 
 
 async def take_setup(camera: Camera, mirror: Path, version: str) -> None:
     """Take a screenshot of each step of the setup, then of a fault and its diagnosis."""
     await camera.press("enter")
-    await camera.press("6")
     await camera.take_both("nodes")
-    await camera.press("right")
+    await camera.press("enter")
     await camera.take_both("prerequisites")
     await camera.press("enter")
     await camera.take_both("software")
@@ -226,10 +229,12 @@ async def take_setup(camera: Camera, mirror: Path, version: str) -> None:
     await camera.press("enter")
     await camera.take("rollout-prompt")
     await camera.begin("y")
-    await camera.until(lambda state: _reached(state, "start"))
+    await camera.until(lambda state: _reached(state, "ring"))
     await camera.take("rollout")
-    await camera.until(lambda state: state.step is Step.RING)
+    await camera.idle()
+    await camera.press("enter")
     await camera.until(lambda state: state.ring is not None and state.ring.healthy)
+    await camera.take("done")
     await camera.press("5")
     await camera.until(lambda state: state.review is not None)
     await camera.take("review")
@@ -247,7 +252,7 @@ async def take_setup(camera: Camera, mirror: Path, version: str) -> None:
 
 async def take_fencing(camera: Camera, cluster: PracticeCluster) -> None:
     """Build a cluster with Pacemaker, add its BMCs as fence devices, fence each node, and move an address."""
-    for key in ("enter", "enter", "P", "enter", "y", "enter", "enter", "enter", "enter", "y"):
+    for key in ("enter", "enter", "enter", "P", "enter", "y", "enter", "enter", "enter", "enter", "y", "enter"):
         await camera.press(key)
     await camera.until(lambda state: fencing_stage(state) is FencingStage.NO_DEVICES)
     for key in ("enter", "enter", "y"):
@@ -267,7 +272,7 @@ async def take_fencing(camera: Camera, cluster: PracticeCluster) -> None:
     await camera.idle()
     await camera.press("enter")
     await camera.take("fencing")
-    await camera.press("1")
+    await camera.press("enter")
     await camera.until(lambda state: _troubles(state) == set())
     await camera.take("first-service")
     address = ip_address(inside(cluster, "node1", "ip route show default").split()[2]) - 100

@@ -12,6 +12,7 @@ from corotui.cluster.finding import Severity
 from corotui.cluster.suggestions import NO_TARGET, with_program
 from corotui.console.help_topics import help_topic
 from corotui.console.main_screen import MainScreen
+from corotui.console.navigation import DONE
 from corotui.console.render.layout import RenderContext, Row, StyledLine, faint
 from corotui.console.session import READONLY_REASON, Session
 from corotui.console.widgets import RowList
@@ -30,8 +31,8 @@ _WHY_LINES = 2
 _LABEL = 7  # width of the label column, as in the help
 _TOKEN = re.compile(rb"(?m)^\s*token\s*:")
 _INVITATIONS = {
-    Step.NODES: "These are your practice nodes. Press Enter to connect to them.",
-    Step.PREREQUISITES: "Each row is one check of all nodes. Read them, and press Enter.",
+    Step.NODES: "These are your practice nodes. Enter presses the blue button: connect.",
+    Step.PREREQUISITES: "Each row is one check. ↓ explains the next one, and Enter continues.",
     Step.SOFTWARE: "Press Enter to see the plan of the installation, and then y to run it.",
     Step.NETWORK: "corotui has tested the proposed links. Press Enter to use them.",
     Step.CONFIGURATION: "This is the proposed corosync.conf. Press Enter to save it.",
@@ -90,7 +91,7 @@ class Tour:
         """Return the next state of the tour if the current stage is complete. Otherwise return the tour unchanged."""
         has_error = any(finding.severity is Severity.ERROR for finding in state.doctor or ())
         done = {
-            TourStage.SET_UP: _is_healthy(state) and state.step is Step.RING,
+            TourStage.SET_UP: _is_healthy(state) and state.step is Step.RING and scene.pane != DONE,
             TourStage.NOTICE: state.ring is not None and not state.ring.healthy,
             TourStage.LOGS: scene.pane == "logs" or _is_healthy(state),
             TourStage.SHELL: scene.pane == "doctor" or _is_healthy(state),
@@ -141,7 +142,8 @@ def _page(tour: Tour, state: WorkflowState, scene: Scene) -> Instructions:
     flag = name_flag(state.cluster.name)
     match tour.stage:
         case TourStage.SET_UP:
-            topic = help_topic("Overview" if state.step is Step.RING else state.step.title())
+            last = "Done" if scene.pane == DONE else "Overview"
+            topic = help_topic(last if state.step is Step.RING else state.step.title())
             return Instructions(topic.title, _set_up_action(state, scene), topic.why, "; ".join(topic.commands))
         case TourStage.BREAK:
             action = f"Press Space to make {tour.node}'s firewall drop corosync traffic."
@@ -197,6 +199,8 @@ def _waiting(state: WorkflowState) -> str:
 def _set_up_action(state: WorkflowState, scene: Scene) -> str:
     if state.step is Step.FENCING:
         return "The tour skips this step. Press 1 to continue."
+    if scene.pane == DONE and state.is_formed:
+        return "This is the cluster that you have built. Press 1 for its overview."
     if state.busy or not scene.has_action or state.step is Step.RING:
         return _waiting(state) or "Wait until the nodes have answered."
     if step_status(state, state.step).state is StepState.DONE:

@@ -248,7 +248,7 @@ async def test_change_of_a_running_cluster_leads_to_the_overview_and_its_result_
         await ui.press("enter")
         assert "[1 Overview]" in ui.text
         await ui.press("colon", *"rollout", "enter")
-        assert "succeeded" not in ui.text
+        assert "dismiss_result" in ui.called
 
 
 async def test_last_page_does_not_call_a_cluster_with_a_problem_ready():

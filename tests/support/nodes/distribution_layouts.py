@@ -56,7 +56,8 @@ FEDORA_TOOLS = names(
 def red_hat(os_id: str, major: int, ids: str, tool: str = "dnf") -> Layout:
     """Return a release of RHEL or a rebuild. `ids` are those of BaseOS, AppStream, High Availability and CRB."""
     version, soname = ("1.0.3", "libqb.so.0") if major == 8 else ("2.0.6", "libqb.so.100")
-    baseos = [*FEDORA_TOOLS, "zlib-ng-compat-devel provides:zlib-devel" if major == 10 else "zlib-devel"]
+    zlib = "zlib-ng-compat-devel provides:zlib-devel" if major == 10 else "zlib-devel"
+    baseos = [*FEDORA_TOOLS, "lksctp-tools-devel", zlib]
     appstream = [f"corosynclib 3.1.7 needs:{soname}", "pacemaker-libs 2.1.6", "fence-agents-common 4.10.0"]
     cluster = [
         f"corosync 3.1.7 same:corosynclib needs:libknet1 needs:libknet1-crypto-nss-plugin {COROSYNC}",
