@@ -266,8 +266,8 @@ class TourScreen(MainScreen):
         self._guide = RowList(focusable=False)
         self._guide.styles.height = HEIGHT
 
-    def on_mount(self) -> None:
-        self.mount(self._guide, before=self.footer)
+    async def on_mount(self) -> None:
+        await self.mount(self._guide, before=self.footer)
 
     def render_all(self) -> None:
         super().render_all()

@@ -7,7 +7,7 @@ from corotui.cluster.phrasing import MAX_NAMES, format_count, format_list
 from corotui.conf.document import parse
 from corotui.conf.effects import ConfEffects, compute_effects
 from corotui.console.render.labelled import LabelledText, as_sentence, render_entries
-from corotui.console.render.layout import RenderContext, Row
+from corotui.console.render.layout import RenderContext, Row, StyleName
 from corotui.monitor.verdict.model import Trouble
 from corotui.setup.source.oldest_release import release_for
 from corotui.workflow.fencing_stage import FencingStage, fencing_stage
@@ -26,7 +26,7 @@ def render_built(state: WorkflowState, troubles: Sequence[Trouble], context: Ren
     """Return the cluster's present problems, and then its software, links and margins."""
     entries = []
     for trouble in troubles:
-        style = "broken" if trouble.severity is Severity.ERROR else "needs"
+        style: StyleName = "broken" if trouble.severity is Severity.ERROR else "needs"
         entries.append(LabelledText("Problem", as_sentence(trouble.sentence), style, glyph=trouble.severity))
     versions = sorted({facts.corosync.version for facts in state.facts.values() if facts.corosync.version})
     software = f"corosync {format_list(versions)}".strip()

@@ -26,7 +26,7 @@ from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, UsageError
 from corotui.workflow.state import Step, StepState
 
-_STEPS = {step: StepState.TODO for step in Step if step is not Step.FENCING}
+_STEPS: Mapping[Step, StepState] = {step: StepState.TODO for step in Step if step is not Step.FENCING}
 _FRAME = 5  # lines of the head and the buttons
 
 
