@@ -23,6 +23,7 @@ lazy from corotui.conf.options import Option
 lazy from corotui.console import actions
 lazy from corotui.console.actions import action_entries
 lazy from corotui.console.dialogs.manual import manual_dialog
+lazy from corotui.console.panes.configuration import ConfigurationPane
 lazy from corotui.console.panes.ring import RingPane
 lazy from corotui.console.render.grid import GridItem
 lazy from corotui.stack.logs.past_times import parse_past
@@ -68,16 +69,23 @@ def all_entries(screen: CommandScreen) -> list[Entry]:
             for finding in findings
             if finding.severity is not Severity.OK
         ]
-    entries += [
-        Entry(option.key, "option", partial(console.show_message, f"{option.key}: {describe_option(option)}."))
-        for option in options.all_options()
-    ]
+    # Of the options with the same name, the outermost is the common one: logging.debug, not that of a subsystem.
+    for option in sorted(options.all_options(), key=lambda option: option.key.count(".")):
+        entries.append(Entry(option.key, "option", partial(_go_to_setting, screen, option), option.name))
     words = load_glossary().items()
     return entries + [Entry(word, "term", partial(console.show_message, f"{word}: {means}")) for word, means in words]
 
 
 def _select(screen: CommandScreen, name: str, about: object) -> None:
     screen.in_pane(name, lambda pane: pane.select(about))
+
+
+def _go_to_setting(screen: CommandScreen, option: Option) -> None:
+    def show(pane: StepPane) -> None:
+        if isinstance(pane, ConfigurationPane):
+            screen.console.attempt(partial(pane.go_to_setting, option))
+
+    screen.in_pane(Step.CONFIGURATION, show)
 
 
 def run_command(screen: CommandScreen, text: str) -> None:
@@ -120,12 +128,6 @@ def _run_action(console: Session, command: str, words: Sequence[str]) -> bool:
 def palette_entries(screen: CommandScreen) -> list[Entry]:
     """Return `all_entries` and the everyday actions, which the command line does not match by abbreviation."""
     return [*action_entries(screen.console), *all_entries(screen)]
-
-
-def describe_option(option: Option) -> str:
-    """Return the description of a corosync.conf option and its allowed values."""
-    unit = f" {option.unit}" if option.unit else ""
-    return f"{option.doc.rstrip('.')}; accepts {option.describe_values()}{unit}"
 
 
 def _show_past(screen: CommandScreen, time_text: str) -> None:

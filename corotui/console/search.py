@@ -17,6 +17,8 @@ class Entry:
     """A word or two beside the text, such as "command" or "node"."""
     run: Callable[[], object]
     """The function to call when the operator chooses this search result."""
+    short_name: str = ""
+    """Another text whose start matches as well as that of `text`, such as "token" for "totem.token"."""
 
 
 def search(entries: Sequence[Entry], typed: str) -> list[Entry]:
@@ -27,7 +29,8 @@ def search(entries: Sequence[Entry], typed: str) -> list[Entry]:
     wanted = " ".join(typed.split()).casefold()
     ranked = []
     for number, entry in enumerate(entries):
-        rank = _rank(entry.text, wanted)
+        is_short = bool(wanted) and entry.short_name.casefold().startswith(wanted)
+        rank = _rank(entry.short_name if is_short else entry.text, wanted)
         if rank is not None:
             ranked.append((rank, number))
     return [entries[number] for _, number in sorted(ranked)]

@@ -27,6 +27,11 @@ ENTRIES = all_entries(Mock(console=Mock(state=console_states.lacking(), overview
         ("Node2", "node2", "node"),
         ("127.0", console_states.LOOPBACK.what, "finding"),
         ("totem.token", "totem.token", "option"),
+        ("token", "totem.token", "option"),
+        ("tok", "totem.token", "option"),
+        ("debug", "logging.debug", "option"),
+        ("two_node", "quorum.two_node", "option"),
+        ("conf", "configuration", "command"),
         ("quorum", "quorum", "term"),
     ],
 )

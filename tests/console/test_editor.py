@@ -11,10 +11,11 @@ from corotui.conf.completion import completions, option_at
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.document import parse
 from corotui.conf.version import Version
-from corotui.console.editor import read_draft, to_text
+from corotui.console.editor.edited_conf import read_draft, to_text
 from corotui.errors import RefusedError
 from corotui.workflow.findings import conf_findings
 from corotui.workflow.state import Step, WorkflowState
+from tests.console.editing import panel
 from tests.support import console_states, states
 from tests.support.console_states import CONF
 from tests.support.open_console import Console, console
@@ -51,7 +52,7 @@ async def test_file_that_editor_would_alter_is_read_only(data: bytes) -> None:
     assert to_text(data) is None
     async with editing(data) as ui:
         assert ui.pane.editor.read_only
-        assert "shown read-only" in ui.words
+        assert "shown read-only" in panel(ui, "Problems")
         await ui.press("e", "x", "escape")
         assert ui.pane.conf.data == data
 
@@ -85,7 +86,7 @@ async def test_editor_handles_keys_in_typing_order() -> None:
 async def test_editor_captures_arrow_keys_until_escape() -> None:
     async with editing(CONF) as ui:
         await ui.press("e")
-        assert "Esc done" in ui.lines[-1]
+        assert "Esc Done" in ui.lines[-2]
         await ui.press("left")
         assert ui.step == "configuration"
         await ui.press("escape", "left")
@@ -97,7 +98,7 @@ async def test_tab_completes_option_names_and_values() -> None:
         await ui.press("e", *"tote", "tab")
         assert ui.pane.editor.text == "totem {"
         await ui.press("enter", *"crypto_ci", "tab", *"aes12", "tab")
-        assert ui.pane.editor.text == "totem {\ncrypto_cipher: aes128"
+        assert ui.pane.editor.text == "totem {\n    crypto_cipher: aes128"
 
 
 async def test_new_line_keeps_indentation() -> None:
@@ -108,7 +109,7 @@ async def test_new_line_keeps_indentation() -> None:
 
 def test_suggestion_skips_existing_options_and_comments() -> None:
     document = parse(b"totem {\n token: 1000\n tok\n}\n")
-    assert completions(document, 3, " tok", DEFAULT_RELEASE)[0].rest.startswith("en_")
+    assert completions(document, 3, " tok", DEFAULT_RELEASE)[0].text.startswith("token_")
     assert completions(document, 3, " zzz", DEFAULT_RELEASE) == []
     assert completions(document, 3, "# tok", DEFAULT_RELEASE) == []
 
@@ -126,7 +127,7 @@ def test_option_at_resolves_the_section_of_a_line() -> None:
 async def test_option_under_cursor_is_explained() -> None:
     async with console(_at(CONF), (120, 40)) as ui:
         await ui.press("e", "down", "down", "down", "down", "down")
-        assert "a change requires" in ui.words
+        assert "a change needs a full cluster stop" in panel(ui, "transport")
 
 
 async def test_fix_key_applies_the_suggested_fix() -> None:
@@ -214,9 +215,9 @@ async def test_undo_restores_the_editor_text_after_the_conf_is_regenerated() -> 
 
 async def test_undo_discards_text_when_no_file_exists() -> None:
     async with editing(None) as ui:
-        await ui.press("e", *"totem", "escape", "u", "y")
+        await ui.press("e", *"totem", "escape", "escape", "u", "y")
         assert ui.pane.editor.text == ""
-        assert "There is no configuration yet." in ui.words
+        assert "There is no configuration yet." in panel(ui, "Problems")
 
 
 async def test_draft_is_editable_even_if_the_file_is_read_only(tmp_path: Path) -> None:
@@ -224,7 +225,7 @@ async def test_draft_is_editable_even_if_the_file_is_read_only(tmp_path: Path) -
     (tmp_path / ".corotui/draft.conf").write_bytes(CONF)
     async with editing(b"\xff\n", tmp_path) as ui:
         assert ui.pane.editor.text == CONF.decode()
-        assert "shown read-only" not in ui.words
+        assert "read-only" not in ui.words
         await ui.press("e", "ctrl+end", *"# mine", "ctrl+s")
         assert ("save_conf", CONF + b"# mine") in ui.workflow.calls
 
@@ -242,9 +243,9 @@ async def test_editor_is_cleared_when_the_proposed_configuration_is_removed() ->
     async with console(console_states.configured()) as ui:
         assert "cluster_name: db" in ui.text
         await ui.become(replace(ui.workflow.state, proposed_conf=None))
-        assert "There is no configuration yet." in ui.words
+        assert "There is no configuration yet." in panel(ui, "Problems")
         assert "cluster_name: db" not in ui.text
-        await ui.press("e", *"totem", "escape", "ctrl+s")
+        await ui.press("e", *"totem", "escape", "escape", "ctrl+s")
         assert ui.workflow.calls[-1] == ("save_conf", b"totem")
 
 

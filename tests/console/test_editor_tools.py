@@ -9,6 +9,7 @@ from textual import events
 
 from corotui.conf.document import conf_nodes, option_value
 from corotui.workflow.state import Step
+from tests.console.editing import panel
 from tests.support import console_states, states
 from tests.support.console_states import CONF
 from tests.support.open_console import Console, console
@@ -22,13 +23,12 @@ def editing(data: bytes) -> AbstractAsyncContextManager[Console]:
     return console(replace(console_states.at(Step.CONFIGURATION), conf=data, chosen_links=(states.link(0).network,)))
 
 
-async def test_small_screen_shows_each_diagnostic_whole_or_not_at_all() -> None:
-    async with editing(TWICE.replace(b"knet", b"udpu\n    tokn: 5\n    consensus: 100")) as ui:
-        assert ui.pane.editor.size.width == 80 - 2  # the border
+async def test_small_screen_shows_the_selected_problem_with_its_reason() -> None:
+    async with editing(TWICE.replace(b"knet", b"knet\n    tokn: 5\n    consensus: 100")) as ui:
         assert len(ui.pane.conf.diagnostics) > 2
-        for _ in ui.pane.conf.diagnostics:
-            await ui.until(lambda: ui.pane.selected.message in ui.words and ui.pane.selected.why in ui.words)
-            assert all(item.why in ui.words for item in ui.pane.conf.diagnostics if item.message in ui.words)
+        for diagnostic in ui.pane.conf.diagnostics:
+            assert ui.pane.selected == diagnostic
+            assert f"{diagnostic.message} {diagnostic.why}" in panel(ui, "Problems")
             await ui.press("down")
 
 
@@ -49,7 +49,7 @@ async def test_select_all_and_completion_list() -> None:
         await ui.press("e", "ctrl+a", "t", "tab", "enter", *"tr", "tab")
         assert "udpu" in ui.words
         await ui.press("down", "enter")
-        assert ui.pane.editor.text == "totem {\ntransport: udpu"
+        assert ui.pane.editor.text == "totem {\n    transport: udpu"
         assert "unsaved changes" in ui.words
 
 
@@ -63,7 +63,7 @@ async def test_enter_prompts_before_a_fix_removes_encryption() -> None:
 
 
 async def test_enter_opens_the_editor_at_an_error_without_a_fix() -> None:
-    async with editing(TWICE) as ui:
+    async with editing(CONF.replace(b"transport: knet", b"token: soon")) as ui:
         await ui.press("enter")
         assert ui.pane.editor.has_focus
         assert ui.pane.editor.cursor_location[0] + 1 == ui.pane.conf.errors[0].line

@@ -18,6 +18,7 @@ from tests.support.code_structure import CHECKOUT
 from tests.support.console_scenes import PANES
 from tests.support.open_console import cluster_list, console
 
+EDITOR_GUIDE = CHECKOUT / "corotui/guide/editor.md"
 KEY_TABLE_ROW = re.compile(r"^\| `(\S+)` \| [^|]+ \| `([a-z-]+)` \|$", re.MULTILINE)
 
 
@@ -153,7 +154,7 @@ def test_invalid_keymap_file_is_reported_and_changes_no_binding(file: Path, name
 
 def test_guide_lists_every_action_with_its_key_and_its_example_loads_without_notices(file: Path) -> None:
     guide = (CHECKOUT / "corotui/guide/screens.md").read_text(encoding="utf-8")
-    rows = re.findall(KEY_TABLE_ROW, guide)
+    rows = re.findall(KEY_TABLE_ROW, guide + EDITOR_GUIDE.read_text(encoding="utf-8"))
     assert {(name, parse_key(key)) for key, name in rows} == {(name, action.key) for name, action in ACTIONS.items()}
     example = guide.partition("```toml\n")[2].partition("```")[0]
     keymap = load(file, example)
@@ -167,6 +168,8 @@ def test_guide_section_of_each_screen_lists_its_keys(screen: str) -> None:
     shared = {"ring": ("Overview", "Ring", "Doctor", "Incidents"), "software": ("Prerequisites", "Software")}
     titles = shared.get(screen, (screen.capitalize(),))
     sections = [guide.partition(f"\n## {title}\n")[2].partition("\n## ")[0] for title in titles]
+    if screen == "configuration":
+        sections.append(EDITOR_GUIDE.read_text(encoding="utf-8"))
     listed = {name for section in sections for _, name in KEY_TABLE_ROW.findall(section)}
     assert {name for name, action in ACTIONS.items() if screen in action.screens and not action.is_global} <= listed
 

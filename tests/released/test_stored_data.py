@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from corotui.cli.main import main
-from corotui.console.editor import read_draft
+from corotui.console.editor.edited_conf import read_draft
 from corotui.diagnosis.doctor.assess.incidents import incident_finding
 from corotui.diagnosis.doctor.report import read_document
 from corotui.directory.directory import Directory

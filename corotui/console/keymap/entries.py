@@ -60,9 +60,11 @@ def _actions(entry: KeymapEntry) -> tuple[BindableAction, ...]:
     if entry.is_named:
         return tuple(action for action in available if action.name == entry.left)
     key = parse_key(entry.left)
-    if entry.table == TOP_LEVEL and key == "escape":
-        return (ACTIONS["back"],)  # The editor keeps Esc: it would take a letter as text, and could not be left.
-    return tuple(action for action in available if action.key == key)
+    actions = [action for action in available if action.key == key]
+    if entry.table == TOP_LEVEL and key in ("escape", "tab", "ctrl+p"):
+        # The editor keeps these keys: it would take a letter as text, and could not be left.
+        return tuple(action for action in actions if not action.is_editor_only)
+    return tuple(actions)
 
 
 def _invisible_character(text: str) -> str:

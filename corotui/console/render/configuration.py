@@ -1,87 +1,203 @@
-"""The rows around the corosync.conf editor: effective settings, diagnostics and completions."""
+"""The texts of the panels beside the corosync.conf editor: the effect, the problems and the help for an option."""
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
+from functools import lru_cache
+from typing import NamedTuple
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_count
-from corotui.conf.completion import Completion
 from corotui.conf.diagnostic import Diagnostic
-from corotui.conf.effects import ConfEffects
-from corotui.console.render.layout import Cell, RenderContext, Row, StyledLine, item, mark, spread
+from corotui.conf.document import Document
+from corotui.conf.effects import compute_effects
+from corotui.conf.options import APPLY_METHODS, ApplyMethod, Option
+from corotui.conf.semantic_diff import ConfDiff, SettingChange, diff_documents
+from corotui.conf.version import Version
+from corotui.console.render.layout import EMPTY_LINE, RenderContext, Row, StyledLine, StyleName, faint, item, mark
 
-_STAGE_TEXT = {"parser": "rejected by parser", "start": "rejected at start", "wrong": "accepted, but wrong"}
 NO_PROBLEMS = "No problems found."
+_STAGE_TEXT = {"parser": "Rejected by the parser.", "start": "Rejected at start.", "wrong": "Accepted, but wrong."}
+_METHOD_STYLES: dict[ApplyMethod, StyleName] = {
+    "none": "context",
+    "reload": "strong",
+    "rolling": "needs",
+    "stop": "needs",
+}
+_NAME_WIDTH = 11  # cells of the first column of the figures
+_LABEL_WIDTH = 9  # the same for the facts about an option
 
 
-def _figures(effects: ConfEffects) -> dict[str, Cell]:
+class PanelText(NamedTuple):
+    """What a panel shows. `note` is in its lower border."""
+
+    title: StyledLine
+    rows: Sequence[Row]
+    note: StyledLine = EMPTY_LINE
+
+
+def _title(name: str, remark: StyledLine = EMPTY_LINE) -> StyledLine:
+    return StyledLine((name, "strong"), "  " if remark.width else "", remark)
+
+
+# The effect
+
+
+@lru_cache(maxsize=4)  # every frame needs those of the running file and of the text
+def _figures(document: Document, release: Version) -> dict[str, str]:
+    effects = compute_effects(document, release=release)
     slowest = max(effects.link_down_ms.values(), default=None)
     has_votes = effects.votes is not None and effects.quorum is not None
-    votes = {"votes": f"{effects.votes}, quorum {effects.quorum}"} if has_votes else {"quorum": "not used"}
-    figures: dict[str, Cell] = {
+    return {
         "token": f"{effects.token_ms:.0f} ms",
         "dead node": f"{effects.dead_node_ms / 1000:.1f} s",
+        "may fail": format_count(effects.may_fail, "node"),
+        "quorum": f"{effects.quorum} of {effects.votes}" if has_votes else "not used",
+        "transport": effects.transport,
+        "encrypted": "yes" if effects.encrypted else "no",
         "link down": "" if slowest is None else f"{slowest / 1000:.1f} s",
         "membership": f"about {max(1, round(effects.ring_forms_ms / 1000))} s",
-        **votes,
-        "may fail": format_count(effects.may_fail, "node"),
-        "transport": effects.transport,
-        "encrypted": "yes" if effects.encrypted else StyledLine(("no", "needs")),
     }
-    return {name: figure for name, figure in figures.items() if figure}
 
 
-def render_effects(effects: ConfEffects) -> list[Row]:
-    """Return the effective timeouts, votes and transport, one per line."""
-    return [Row(StyledLine((f"{name:<12}", "context"), figure)) for name, figure in _figures(effects).items()]
+@lru_cache(maxsize=2)
+def _difference(running: Document, document: Document, release: Version) -> ConfDiff:
+    return diff_documents(running, document, release=release)
 
 
-def render_effects_briefly(effects: ConfEffects, width: int) -> list[Row]:
-    """Return the same figures side by side."""
-    lines: list[StyledLine] = []
-    for name, figure in _figures(effects).items():
-        part = StyledLine((f"{name} ", "context"), figure)
-        if lines and lines[-1].width + 3 + part.width <= width:
-            lines[-1] = StyledLine(lines[-1], (" · ", "context"), part)
-        else:
-            lines.append(part)
-    return [Row(line) for line in lines]
+def render_effect(
+    document: Document | None, running: Document | None, release: Version, context: RenderContext, *, is_stale: bool
+) -> PanelText:
+    """Return the timeouts, votes and transport of the last valid text, beside those of the running cluster.
+
+    `is_stale` is True if the present text cannot be parsed.
+    """
+    if document is None:
+        return PanelText(_title("Effect"), context.note("Unknown until the text can be parsed."))
+    new = _figures(document, release)
+    if running is None:
+        rows = [_render_figure(name, [value], "", 0) for name, value in new.items() if value]
+        note = EMPTY_LINE
+    else:
+        difference = _difference(running, document, release)
+        rows = _render_comparison(_figures(running, release), new, difference.changes, context)
+        needs = f"needs {difference.apply_method_text}" if difference.changes else "no setting changes"
+        note = StyledLine((needs, _METHOD_STYLES[difference.apply_method]))
+    if is_stale:
+        dimmed = [Row(row.line.styled("context")) for row in rows]
+        return PanelText(_title("Effect", faint("last valid values")), dimmed, note.styled("context"))
+    return PanelText(_title("Effect"), rows, note)
 
 
-def render_diagnostics(diagnostics: Sequence[Diagnostic], fix_key: str, context: RenderContext) -> list[Row]:
-    """Return an item for each diagnostic, errors first."""
-    if not diagnostics:
-        return context.text(NO_PROBLEMS, first=mark("done"))
-    ordered = sorted(diagnostics, key=lambda diagnostic: (diagnostic.severity.rank, diagnostic.line, diagnostic.column))
-    return [row for diagnostic in ordered for row in render_diagnostic(diagnostic, fix_key, context)]
-
-
-def render_diagnostic(diagnostic: Diagnostic, fix_key: str, context: RenderContext) -> list[Row]:
-    """Return the line, message, explanation and stage of a diagnostic, and its fix unless `fix_key` is empty."""
-    first = StyledLine(mark(diagnostic.severity), f"{diagnostic.line:<3} ")
-    indent = " " * first.width
-    rows = context.text(diagnostic.message, first=first)
-    fix = diagnostic.fix
-    stage = "accepted" if diagnostic.severity is Severity.INFO else _STAGE_TEXT[diagnostic.stage]
-    if rows[-1].line.width + len(stage) + 2 <= context.width:
-        rows[-1] = Row(spread(rows[-1].line, StyledLine((stage, "context")), context.width))
-    if fix and fix_key:
-        rows += context.text(fix.title, first=StyledLine(indent, (f"{fix_key} ", "key")))
-    if fix and fix.losses:
-        rows += context.text(" ".join(fix.losses), style="needs", first=indent)
-    if diagnostic.why:
-        rows += context.note(diagnostic.why, first=indent)
-    return item(diagnostic, rows)
-
-
-def render_completions(
-    completions: Sequence[Completion], chosen: int, height: int, context: RenderContext
+def _render_comparison(
+    old: dict[str, str], new: dict[str, str], changes: Sequence[SettingChange], context: RenderContext
 ) -> list[Row]:
-    """Return the page of the completion list that has the chosen word, in columns of `height` words."""
-    width = max(len(completion.word) for completion in completions) + 4
-    page = height * max(1, context.width // width)
-    start = chosen - chosen % page
-    cells = []
-    for index, completion in enumerate(completions[start : start + page], start):
-        cell = StyledLine((f"▸ {completion.word}", "key")) if index == chosen else StyledLine(f"  {completion.word}")
-        cells.append(cell.pad(width))
-    return [Row(StyledLine(*cells[line::height])) for line in range(min(height, len(cells)))]
+    """Return what differs first, because a small panel shows only its first rows."""
+    width = max(len(value) for value in (*old.values(), "running")) + 1
+    changed = []
+    same = []
+    for name, value in new.items():
+        if value != old[name]:
+            changed.append(_render_figure(name, [old[name] or "—", value or "—"], "key", width))
+        elif value:
+            same.append(_render_figure(name, [value], "", width))
+    if changed:
+        changed.insert(0, Row(faint(f"{'':<{_NAME_WIDTH}}{'running':<{width}}new")))
+    for change in changes:
+        changed += _render_change(change, context)
+    if changed and same:
+        changed.append(Row(context.rule("unchanged").styled("context")))
+    return changed + same
+
+
+def _render_figure(name: str, values: Sequence[str], style: StyleName, width: int) -> Row:
+    *old, new = values
+    if (name, new) == ("encrypted", "no"):
+        style = "needs"
+    return Row(StyledLine(faint(name.ljust(_NAME_WIDTH)), *(value.ljust(width) for value in old), (new, style)))
+
+
+def _render_change(change: SettingChange, context: RenderContext) -> list[Row]:
+    if change.is_presence:
+        return context.text(change.phrase, indent=2)
+    name = change.what.removeprefix("totem.")
+    return context.text(f"{name}: {change.old or 'unset'} → {change.new or 'unset'}", indent=2)
+
+
+# The problems
+
+
+def render_problems(
+    diagnostics: Sequence[Diagnostic],
+    explained: Container[Diagnostic],
+    on_button: Diagnostic | None,
+    context: RenderContext,
+) -> PanelText:
+    """Return an item for each diagnostic. They must be sorted by severity.
+
+    Those in `explained` have their reason and their fix, except that a button shows the fix of `on_button`.
+    """
+    serious = [diagnostic for diagnostic in diagnostics if diagnostic.severity is not Severity.INFO]
+    rows = [] if serious else context.text(NO_PROBLEMS, first=mark("done"))
+    for index, diagnostic in enumerate(diagnostics):
+        if index == len(serious):
+            rows.append(Row(faint("Could be better")))
+        rows += item(diagnostic, _render_message(diagnostic, context))
+        if diagnostic in explained:
+            rows += item(diagnostic, _render_reason(diagnostic, context, names_fix=diagnostic != on_button))
+    if not serious:
+        return PanelText(_title("Problems"), rows)
+    style: StyleName = "broken" if serious[0].severity is Severity.ERROR else "needs"
+    return PanelText(_title("Problems", StyledLine((f"{len(serious)} will not work", style))), rows)
+
+
+def _render_message(diagnostic: Diagnostic, context: RenderContext) -> list[Row]:
+    is_hint = diagnostic.severity is Severity.INFO
+    first = StyledLine(mark(diagnostic.severity), (f"{diagnostic.line} ", "context" if is_hint else "strong"))
+    return context.text(diagnostic.message, style="context" if is_hint else "", first=first, indent=2)
+
+
+def _render_reason(diagnostic: Diagnostic, context: RenderContext, *, names_fix: bool) -> list[Row]:
+    fix = diagnostic.fix
+    rows = []
+    if fix and fix.losses:
+        rows += context.text(" ".join(fix.losses), style="needs", first="  ")
+    stage = "" if diagnostic.severity is Severity.INFO else _STAGE_TEXT[diagnostic.stage]
+    remedy = f"Fix: {fix.title}." if fix and names_fix else ""
+    if explanation := " ".join(filter(None, (diagnostic.why, stage, remedy))):
+        rows += context.note(explanation, first="  ")
+    return rows
+
+
+# The help
+
+
+def render_option(option: Option, release: Version, applied: tuple[str, str], context: RenderContext) -> PanelText:
+    """Return the description of an option, its values in `release`, and how a change takes effect.
+
+    `applied` is a label and the value that applies now. The value is "" if there is none.
+    """
+    values = ", ".join(option.values_in(release)) if option.kind == "choice" else option.describe_values()
+    default = "" if option.required else option.default_in(release)
+    unit = f" {option.unit}" if option.unit else ""
+    facts = {
+        "default": default + unit if default.isdecimal() else default,
+        "accepts": values + unit,
+        "0 means": option.zero_means,
+    }
+    rows = _render_fact(*applied, context)
+    if not option.is_known(release):
+        rows += context.text(f"corosync {release} ignores this option.", style="needs")
+    rows += context.text(option.doc)
+    for label, value in facts.items():
+        rows += _render_fact(label, value, context)
+    note = "" if option.change == "none" else f"a change needs {APPLY_METHODS[option.change]}"
+    if len(note) > context.width - 2:
+        note = f"change: {APPLY_METHODS[option.change]}"
+    return PanelText(_title(option.name), rows, faint(note))
+
+
+def _render_fact(label: str, value: str, context: RenderContext) -> list[Row]:
+    return context.text(value, first=faint(label.ljust(_LABEL_WIDTH))) if value else []
+
+
+def render_no_option(context: RenderContext) -> PanelText:
+    return PanelText(_title("Help"), context.note("No option on this line."))

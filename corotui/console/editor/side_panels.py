@@ -1,0 +1,126 @@
+"""The panels beside the text: the effect, the problems, and the help for an option."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+
+from textual import events
+from textual.containers import Vertical
+from textual.geometry import Size
+from textual.message import Message
+from textual.widget import Widget
+
+from corotui.conf.diagnostic import Diagnostic
+from corotui.console.controls import BORDERS, KeyButtons, Panel
+from corotui.console.keys import KeyBinding
+from corotui.console.render.configuration import PanelText
+from corotui.console.render.layout import StyledLine
+from corotui.console.terminal.app import ConsolePart
+from corotui.console.widgets import RowList
+
+_MIN_BESIDE = 64  # cells of the page from which the panels are beside the text
+_MIN_ALL = 14  # lines of the page from which all three panels are shown
+_MIN_BELOW = 7  # lines of a narrow page from which the problems are below the text
+_LEAST = (3, 3, 2)  # lines that the effect, the problems and the help keep
+_BUTTON_MARGINS = 8  # cells of the fix button beside its label
+
+
+def side_size(page: Size) -> Size:
+    """Return the size of all panels together. It depends only on the page, so the text never changes its size."""
+    if page.width >= _MIN_BESIDE:
+        return Size(page.width * 43 // 100, page.height)
+    return Size(page.width, max(BORDERS + 1, page.height // 3) if page.height >= _MIN_BELOW else 0)
+
+
+def problem_room(size: Size, effect: PanelText, about: PanelText) -> int:
+    """Return the lines that the problems can have above their button without taking any from the other panels."""
+    return size.height - 3 * BORDERS - len(effect.rows) - len(about.rows) - 1
+
+
+def fix_label_width(size: Size) -> int:
+    return size.width - BORDERS - _BUTTON_MARGINS
+
+
+def share_lines(total: int, wanted: Sequence[int], order: Sequence[int]) -> list[int]:
+    """Return the lines of the effect, the problems and the help. `order` has their indexes by importance."""
+    lines = [min(pair) for pair in zip(wanted, _LEAST, strict=True)]
+    for index in order:
+        lines[index] += min(wanted[index] - lines[index], total - sum(lines))
+    lines[1] += total - sum(lines)
+    return lines
+
+
+class ProblemList(RowList):
+    """A click does not take the focus from the text. Without problems, the arrow keys move through the text."""
+
+    FOCUS_ON_CLICK = False
+    is_ranked = True
+
+    class Clicked(Message):
+        """The message that is posted when the operator clicks a problem."""
+
+        def __init__(self, diagnostic: Diagnostic) -> None:
+            super().__init__()
+            self.diagnostic = diagnostic
+
+    class Browsed(Message):
+        """The message that asks to move the text's cursor by some lines."""
+
+        def __init__(self, offset: int) -> None:
+            super().__init__()
+            self.offset = offset
+
+    async def on_click(self, event: events.Click) -> None:
+        event.prevent_default()
+        number = event.y + self.scroll_offset.y
+        if number < len(self.rows) and isinstance(about := self.rows[number].about, Diagnostic):
+            self.post_message(self.Clicked(about))
+
+    def action_move(self, offset: int) -> None:
+        if self.selected is None:
+            self.post_message(self.Browsed(offset))
+        else:
+            super().action_move(offset)
+
+    def action_page(self, pages: int) -> None:
+        self.post_message(self.Browsed(pages * max(1, self.app.size.height // 2)))
+
+
+class SidePanels(ConsolePart, Vertical):
+    """Shares its lines among the panels. The focused one gets all that it needs, and each can be scrolled."""
+
+    def __init__(self, press: Callable[[str], object]) -> None:
+        """`press` is called with the key of the fix button."""
+        self.problems = ProblemList()
+        self._lists = (RowList(), self.problems, RowList())
+        self._fix_button = KeyButtons(press)
+        self._panels = (Panel(self._lists[0]), Panel(self.problems, self._fix_button), Panel(self._lists[2]))
+        super().__init__(*self._panels)
+
+    @property
+    def focus_order(self) -> Sequence[Widget]:
+        return [self._lists[index] for index in (1, 2, 0) if self._panels[index].display]
+
+    def show(self, size: Size, texts: Sequence[PanelText], fix: KeyBinding | None, *, help_first: bool) -> None:
+        """Show the texts of the effect, the problems and the help. `fix` becomes a button below the problems."""
+        self.styles.width = size.width
+        self.styles.height = size.height
+        if size.height < _MIN_ALL:
+            heights = [0, max(1, size.height), 0]
+        else:
+            wanted = [len(text.rows) for text in texts]
+            wanted[1] += fix is not None
+            order = [2, 1, 0] if help_first else [1, 2, 0]
+            focused = [index for index in (0, 2) if self._lists[index].has_focus]
+            lines = share_lines(size.height - 3 * BORDERS, wanted, focused + order)
+            heights = [number + BORDERS for number in lines]
+        for panel, row_list, text, height in zip(self._panels, self._lists, texts, heights, strict=True):
+            panel.set_height(height)
+            panel.show_title(text.title.truncate(size.width - 6), text.note.truncate(size.width - 6))
+            if row_list is not self.problems and row_list.rows != text.rows:
+                row_list.show_from(0)
+            row_list.set_rows(text.rows)
+        self.problems.styles.max_height = len(texts[1].rows)  # the button follows the last row
+        self._fix_button.display = fix is not None and heights[1] > BORDERS + 1
+        if fix is not None:
+            label = StyledLine(fix.label).truncate(fix_label_width(size)).plain
+            self._fix_button.show_buttons([replace(fix, label=label)])
