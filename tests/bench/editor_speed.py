@@ -52,13 +52,16 @@ def measure(size: tuple[int, int]) -> dict[str, list[tuple[float, float]]]:
         directory = Path(folder, "db")
         Directory.create(directory, "db")
         with terminal(str(directory), program=("-m", "tests.bench.editor_speed", "--run"), size=size) as ui:
+            ui.wait_for("32 nodes")
+            ui.press(":configuration", "Enter")
             ui.wait_for("totem")
-            ui.read(lambda: False, 5.0)  # the console imports its other screens
+            ui.read(lambda: False, 10.0)  # the console imports its other screens
             answer_time(ui, "e")
             for action, (place, keys) in ACTIONS.items():
                 answer_time(ui, f"{_TOP}{_FIND}{place}\r{_END}")
                 found[action] = [answer_time(ui, key) for key in keys]
-                answer_time(ui, _UNDO * len(keys))
+                ui.press(_UNDO * len(keys))
+                ui.read(lambda: False, 1.0)
     return found
 
 

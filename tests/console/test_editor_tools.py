@@ -24,7 +24,7 @@ def editing(data: bytes) -> AbstractAsyncContextManager[Console]:
 
 
 async def test_small_screen_shows_the_selected_problem_with_its_reason() -> None:
-    async with editing(TWICE.replace(b"knet", b"knet\n    tokn: 5\n    consensus: 100")) as ui:
+    async with editing(TWICE.replace(b"knet", b"knet\n    tokn: 5\n    hld: 100")) as ui:
         assert len(ui.pane.conf.diagnostics) > 2
         for diagnostic in ui.pane.conf.diagnostics:
             assert ui.pane.selected == diagnostic

@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from corotui.conf.document import conf_nodes, parse
 from corotui.console.keymap.reader import read_keymap
 from tests.console.editing import cursor_line, editing, go_to, panel, two_link_conf
 from tests.support.console_states import CONF
@@ -25,7 +26,7 @@ async def test_braces_indent_and_unindent() -> None:
 @pytest.mark.parametrize(("step", "end"), [("\t", "\n"), ("  ", "\r\n")])
 async def test_indentation_and_line_ends_follow_the_file(step: str, end: str) -> None:
     async with editing(f"a {{{end}{step}b {{{end}".encode()) as ui:
-        await ui.press_at_once("e", "down", "end", "enter", *"c: 1", "enter", "}", "shift+up", "ctrl+t")
+        await ui.press_at_once("e", "ctrl+home", "down", "end", "enter", *"c: 1", "enter", "}", "shift+up", "ctrl+t")
         assert ui.pane.conf.data.decode().split(end) == ["a {", f"{step}b {{", f"{step}# {step}c: 1", f"{step}# }}", ""]
 
 
@@ -90,12 +91,12 @@ async def test_readonly_console_refuses_each_edit() -> None:
 async def test_list_opens_below_the_word_and_escape_closes_only_the_list() -> None:
     async with editing() as ui:
         await go_to(ui, "version: 2")
-        await ui.press("enter", *"toke")
-        row = next(number for number, line in enumerate(ui.lines) if " toke " in line)
-        assert ui.lines[row + 3].index("token_coefficient") == ui.lines[row].index("toke ")
-        assert "The token timeout" in panel(ui, "token")
+        await ui.press("enter", *"con")
+        row = ui.pane.editor.cursor_screen_offset.y
+        assert ui.lines[row + 2].index("consensus") == ui.lines[row].index("con ")
+        assert "accepts" in panel(ui, "consensus")
         await ui.press("escape")
-        assert "token_coefficient" not in ui.text
+        assert "consensus" not in ui.text
         assert ui.pane.is_typing
 
 
@@ -103,11 +104,11 @@ async def test_list_opens_above_the_last_line_and_a_click_inserts_its_entry() ->
     async with editing() as ui:
         await go_to(ui, "to_logfile")
         await ui.press("enter", *"syslog_")
-        row = next(number for number, line in enumerate(ui.lines) if " syslog_ " in line)
+        row = ui.pane.editor.cursor_screen_offset.y
         assert "syslog_priority" in ui.lines[row - 2]
         await click(ui, "syslog_priority")
-        await click(ui, "warning")
-        assert cursor_line(ui) == "    syslog_priority: warning"
+        await click(ui, "emerg   ")
+        assert cursor_line(ui) == "    syslog_priority: emerg"
         assert ui.pane.is_typing
 
 
@@ -139,7 +140,7 @@ async def test_new_node_is_completed_with_its_name_id_and_address() -> None:
         assert "3  next free" in ui.text
         await ui.press("tab", "enter", "r", "tab", "tab", "enter", "}")
         assert cursor_line(ui) == "    }"
-        assert "No problems found." in ui.text
+        assert conf_nodes(ui.pane.conf.document) == conf_nodes(parse(two_link_conf(3)))
 
 
 async def test_bindnetaddr_is_completed_with_the_networks() -> None:

@@ -12,6 +12,7 @@ from corotui.console.keymap.actions import ACTIONS, CLUSTER_LIST, SCREENS, key_t
 from corotui.console.keymap.entries import TABLES
 from corotui.console.keymap.reader import MAX_ENTRIES, read_keymap
 from corotui.console.keys import Keymap, NoticeKind, default_key, display_key, parse_key
+from corotui.console.wizard.head import DONE_KEY
 from corotui.workflow.state import Step
 from tests.support import console_states
 from tests.support.code_structure import CHECKOUT
@@ -183,7 +184,7 @@ async def test_every_key_of_every_pane_has_an_action_name() -> None:
                 table = key_table(ui.pane.step)
                 named = {action.key for action in ACTIONS.values() if table in action.screens} | {"escape"}
                 assert {key.key for key in ui.pane.key_bindings(ui.workflow.state)} <= named, scene.name
-        assert ui.session.screen.global_actions.keys() == {
+        assert ui.session.screen.global_actions.keys() - {DONE_KEY} == {
             action.key for action in ACTIONS.values() if action.is_global
         }
 

@@ -27,8 +27,11 @@ class CompletionList(PickList, can_focus=False):
         super().__init__()
         self._editor = editor
 
-    def update_list(self, page: Region) -> None:
-        """Show the list below the word at the cursor, or above it if `page` has more room there."""
+    def update_list(self, page: Region, text_width: int) -> None:
+        """Show the list below the word at the cursor, or above it if `page` has more room there.
+
+        The list moves to the left rather than cover the panels beside the text.
+        """
         editor = self._editor
         cursor = editor.cursor_screen_offset
         below = page.bottom - cursor.y - 1
@@ -50,7 +53,7 @@ class CompletionList(PickList, can_focus=False):
         y = cursor.y + 1 if height <= below else cursor.y - height
         self.styles.width = width
         self.styles.height = height
-        self.styles.offset = (max(0, min(x - page.x, page.width - width)), y - page.y)
+        self.styles.offset = (max(0, min(x - page.x, text_width - width)), y - page.y)
 
     @property
     def _typed_width(self) -> int:

@@ -92,7 +92,7 @@ class FileActions:
             self._replace(data, f"Applied the fix: {fix.title}.")
 
     def offer_fix(self, diagnostic: Diagnostic, fix: Fix) -> None:
-        """Apply a fix. Prompt first if it takes something away, because the panel may not have room to show that."""
+        """Apply a fix. Enter is often pressed without reading, so prompt first if the fix takes something away."""
         if not fix.losses:
             self.apply_fix(fix)
             return

@@ -31,9 +31,17 @@ def side_size(page: Size) -> Size:
     return Size(page.width, max(BORDERS + 1, page.height // 3) if page.height >= _MIN_BELOW else 0)
 
 
-def problem_room(size: Size, effect: PanelText, about: PanelText) -> int:
+def typing_lines(size: Size, *, has_problems: bool) -> list[int]:
+    """Return the lines that the panels want while the operator types.
+
+    They do not depend on the texts. Borders that move with every key would distract, and each move needs a layout.
+    """
+    return [12, 8 if has_problems else 1, min(10, (size.height - 3 * BORDERS) // 2)]
+
+
+def problem_room(size: Size, wanted: Sequence[int]) -> int:
     """Return the lines that the problems can have above their button without taking any from the other panels."""
-    return size.height - 3 * BORDERS - len(effect.rows) - len(about.rows) - 1
+    return size.height - 3 * BORDERS - wanted[0] - wanted[2] - 1
 
 
 def fix_label_width(size: Size) -> int:
@@ -100,15 +108,15 @@ class SidePanels(ConsolePart, Vertical):
     def focus_order(self) -> Sequence[Widget]:
         return [self._lists[index] for index in (1, 2, 0) if self._panels[index].display]
 
-    def show(self, size: Size, texts: Sequence[PanelText], fix: KeyBinding | None, *, help_first: bool) -> None:
+    def show(
+        self, size: Size, texts: Sequence[PanelText], wanted: Sequence[int], fix: KeyBinding | None, *, help_first: bool
+    ) -> None:
         """Show the texts of the effect, the problems and the help. `fix` becomes a button below the problems."""
         self.styles.width = size.width
         self.styles.height = size.height
         if size.height < _MIN_ALL:
             heights = [0, max(1, size.height), 0]
         else:
-            wanted = [len(text.rows) for text in texts]
-            wanted[1] += fix is not None
             order = [2, 1, 0] if help_first else [1, 2, 0]
             focused = [index for index in (0, 2) if self._lists[index].has_focus]
             lines = share_lines(size.height - 3 * BORDERS, wanted, focused + order)
@@ -116,10 +124,10 @@ class SidePanels(ConsolePart, Vertical):
         for panel, row_list, text, height in zip(self._panels, self._lists, texts, heights, strict=True):
             panel.set_height(height)
             panel.show_title(text.title.truncate(size.width - 6), text.note.truncate(size.width - 6))
-            if row_list is not self.problems and row_list.rows != text.rows:
+            if row_list.scroll_y and row_list is not self.problems and row_list.rows != text.rows:
                 row_list.show_from(0)
             row_list.set_rows(text.rows)
-        self.problems.styles.max_height = len(texts[1].rows)  # the button follows the last row
+        self.problems.styles.max_height = len(texts[1].rows) if fix else size.height  # the button follows the last row
         self._fix_button.display = fix is not None and heights[1] > BORDERS + 1
         if fix is not None:
             label = StyledLine(fix.label).truncate(fix_label_width(size)).plain

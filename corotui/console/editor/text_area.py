@@ -10,7 +10,6 @@ from rich.style import Style
 from rich.text import Text
 from textual import events
 from textual.binding import Binding, BindingType
-from textual.message import Message
 from textual.strip import Strip
 from textual.widgets import TextArea
 from textual.widgets.text_area import Document, Location, Selection, TextAreaTheme
@@ -39,15 +38,18 @@ class Editor(ConsolePart, TextArea):
         Binding("ctrl+end", "edge(True)", show=False),
     ]
 
-    class Listed(Message):
-        """The message that is posted when the completion list, its cursor or its place changes."""
+    def __init__(self, changed: Callable[[], object]) -> None:
+        """`changed` is called after a change of the text, the cursor or the completions, before the next frame.
 
-    def __init__(self) -> None:
+        A message would reach the page only after that frame, so each key would cost two frames.
+        """
+        self._changed = changed
         self.completions: Sequence[Completion] = ()
         """The open completion list. Typing opens the list, and moving the cursor closes it."""
         self.completion_index = 0
         self._is_choosing = False  # True once the operator has used the list, so that Enter accepts its word
         self._listed_at = (0, 0)
+        self._strips: dict[int, tuple[object, Strip]] = {}  # by row, each with all that it depends on
         self.search_text = ""
         """The text whose matches are highlighted."""
         super().__init__("", soft_wrap=False, show_line_numbers=True, max_checkpoints=500)
@@ -67,6 +69,7 @@ class Editor(ConsolePart, TextArea):
         cursor_line = Style(bgcolor=self.style_context.palette.bar_styles[""].bgcolor)
         self.register_theme(TextAreaTheme(name, cursor_line_style=cursor_line))
         self.theme = name
+        self._strips.clear()
 
     def on_resize(self) -> None:
         self.call_after_refresh(self.scroll_cursor_visible)
@@ -269,7 +272,7 @@ class Editor(ConsolePart, TextArea):
 
     def _choose(self, index: int) -> None:
         self.completion_index = index
-        self.post_message(self.Listed())
+        self.call_later(self._changed)
 
     def accept_completion(self, index: int) -> None:
         completion = self.completions[index]
@@ -283,6 +286,10 @@ class Editor(ConsolePart, TextArea):
     def on_text_area_selection_changed(self) -> None:
         if self.cursor_location != self._listed_at or not self.selection.is_empty:
             self.close_completions()
+        self._changed()
+
+    def on_text_area_changed(self) -> None:
+        self._changed()
 
     def on_blur(self) -> None:
         self.close_completions()
@@ -305,8 +312,12 @@ class Editor(ConsolePart, TextArea):
             self._changes = changes
             self._redraw_lines()
 
+    def notify_style_update(self) -> None:
+        self._strips.clear()
+        super().notify_style_update()
+
     def _redraw_lines(self) -> None:
-        self.notify_style_update()  # clears Textual's line cache, which does not track the highlights
+        super().notify_style_update()  # clears Textual's line cache, which does not track the highlights
         self.refresh()
 
     def get_line(self, line_index: int) -> Text:
@@ -331,9 +342,21 @@ class Editor(ConsolePart, TextArea):
         return line
 
     def render_line(self, y: int) -> Strip:
+        """Textual renders every line again after an edit, so keep the lines that the cursor does not affect."""
+        scroll = self.scroll_offset
+        row = y + scroll.y
+        bracket = self.matching_bracket_location
+        if row >= self.document.line_count or self.selection.contains_line(row) or (bracket and bracket[0] == row):
+            return self._render_with_signs(y, row)
+        marks = (self._diagnostics.get(row), self._changes.get(row), self.search_text)
+        inputs = (self.document[row], marks, scroll.x, self.size.width, self.gutter_width)
+        if row not in self._strips or self._strips[row][0] != inputs:
+            self._strips[row] = (inputs, self._render_with_signs(y, row))
+        return self._strips[row][1]
+
+    def _render_with_signs(self, y: int, row: int) -> Strip:
         """Add two signs between the line number and the text: the worst diagnostic, and how the line has changed."""
         strip = super().render_line(y)
-        row = y + self.scroll_offset.y
         if found := self._diagnostics.get(row):
             worst = min(found, key=lambda diagnostic: diagnostic.severity.rank)
             strip = self._with_sign(strip, self.gutter_width - 2, GLYPHS[worst.severity])

@@ -7,11 +7,12 @@ from functools import partial
 from textual import events
 from textual.app import ComposeResult
 from textual.containers import Container
+from textual.geometry import Size
 from textual.widget import Widget
 
 from corotui.cluster.phrasing import format_clock, format_count
 from corotui.conf.completion import option_at
-from corotui.conf.diagnostic import Diagnostic
+from corotui.conf.diagnostic import Diagnostic, Fix
 from corotui.conf.options import Option
 from corotui.console.controls import BORDERS
 from corotui.console.dialogs.base import Sheet
@@ -22,7 +23,14 @@ from corotui.console.editor.edited_conf import EditedConf
 from corotui.console.editor.file_actions import READ_ONLY, FileActions
 from corotui.console.editor.search_bar import NO_MATCH, SearchBar
 from corotui.console.editor.setting_lookup import SettingLookup
-from corotui.console.editor.side_panels import ProblemList, SidePanels, fix_label_width, problem_room, side_size
+from corotui.console.editor.side_panels import (
+    ProblemList,
+    SidePanels,
+    fix_label_width,
+    problem_room,
+    side_size,
+    typing_lines,
+)
 from corotui.console.editor.text_area import Editor
 from corotui.console.keys import KeyBinding, display_key, do_nothing
 from corotui.console.panes.rollout import nodes_by_conf
@@ -41,6 +49,7 @@ from corotui.console.wizard.page import WizardPage
 from corotui.workflow.state import Step, WorkflowState
 
 _OPEN_PALETTE = "screen.click_tab('ctrl+p')"  # runs the global action of that key
+_TIPS = {"ctrl+n": "list what fits here", "ctrl+p": "find a setting", "ctrl+t": "comment or uncomment"}
 _EMPTY = "There is no configuration yet. Choose links in the Network step, paste a file, or press {key} to type."
 
 
@@ -61,7 +70,7 @@ class ConfigurationPane(WizardPage):
 
     def __init__(self, console: Session) -> None:
         super().__init__(console)
-        self.editor = Editor()
+        self.editor = Editor(self._follow_editor)
         self.conf = EditedConf(self.editor, self.workflow.directory)
         """The corosync.conf text that is being edited, with its diagnostics."""
         self._file = FileActions(self, self.conf, self._report_edit)
@@ -134,6 +143,10 @@ class ConfigurationPane(WizardPage):
         text_width = page.width if is_stacked else page.width - size.width
         title = self.render_title("corosync.conf", self.context_for(text_width))
         self.panel.show_title(title, self._render_status().truncate(text_width - 2 * BORDERS - 2))
+        self._update_side(size)
+        self._completion_list.update_list(self.region, text_width)
+
+    def _update_side(self, size: Size) -> None:
         context = self.context_for(size.width)
         current = self._current_problem
         effect = self._render_effect(context)
@@ -143,12 +156,16 @@ class ConfigurationPane(WizardPage):
         button = fix if has_button and not self._search.is_open else None
         on_button = current if button and len(button.label) <= fix_label_width(size) else None
         problems = self._render_problems(self.conf.diagnostics, context, on_button)
-        if len(problems.rows) > problem_room(size, effect, about):
+        wanted = [len(effect.rows), 0, len(about.rows)]
+        if self.is_typing:
+            wanted = typing_lines(size, has_problems=bool(self.conf.diagnostics) or not self.conf.data)
+        if len(problems.rows) > problem_room(size, wanted):
             problems = self._render_problems([current] if current else [], context, on_button)
-        self._side.show(size, (effect, problems, about), button, help_first=self._is_help_first)
+        if not self.is_typing:
+            wanted[1] = len(problems.rows) + (button is not None)
+        self._side.show(size, (effect, problems, about), wanted, button, help_first=self._is_help_first)
         if self.is_typing:
             self.row_list.select(current)
-        self._completion_list.update_list(self.region)
 
     @property
     def _is_help_first(self) -> bool:
@@ -164,7 +181,7 @@ class ConfigurationPane(WizardPage):
         return self.editor.text, self.editor.selection
 
     def _render_status(self) -> StyledLine:
-        """Return the text in the lower border: the answer to a key, the number of the match, or the line."""
+        """Return the text in the lower border: the answer to a key, or the number of the match."""
         editor = self.editor
         reply, position = self._reply
         if reply and position == self._position and self.is_typing:
@@ -174,8 +191,7 @@ class ConfigurationPane(WizardPage):
             return StyledLine(f"match {matches.index(editor.cursor_location) + 1} of {len(matches)}")
         if editor.search_text and not matches and self._search.is_open:
             return StyledLine(("no match", "needs"))
-        line = f"line {editor.cursor_location[0] + 1} of {editor.document.line_count}"
-        return faint(f"read-only, {line}" if editor.read_only else line)
+        return faint("read-only" if editor.read_only else "")
 
     def _render_effect(self, context: RenderContext) -> PanelText:
         conf = self.conf
@@ -201,7 +217,8 @@ class ConfigurationPane(WizardPage):
         else:
             option = self._lookup.missing_option or option_at(conf.document, editor.cursor_location[0] + 1)
         if option is None:
-            return render_no_option(context)
+            tips = {self._shown_key(key): text for key, text in _TIPS.items()} if editor.has_focus else {}
+            return render_no_option(tips, context)
         applied = ("", "")
         if conf.running is not None:
             applied = ("running", settings.applied_value(conf.running, option, conf.release))
@@ -245,7 +262,7 @@ class ConfigurationPane(WizardPage):
     # Events
 
     def _follow_editor(self) -> None:
-        """Draw once for each key, although an edit sends up to three messages."""
+        """Draw once for each key, although an edit changes the text, the cursor and the completions."""
         editor = self.editor
         shown = (self._position, editor.completions, editor.completion_index, editor.search_text)
         if shown != self._drawn:
@@ -255,13 +272,6 @@ class ConfigurationPane(WizardPage):
 
     def on_text_area_changed(self) -> None:
         self.conf.keep_draft()
-        self._follow_editor()
-
-    def on_text_area_selection_changed(self) -> None:
-        self._follow_editor()
-
-    def on_editor_listed(self) -> None:
-        self._follow_editor()
 
     def on_input_changed(self) -> None:
         self._follow_editor()
@@ -309,11 +319,14 @@ class ConfigurationPane(WizardPage):
     def _go_to_next_problem(self) -> None:
         self._edit_at(self.conf.next_diagnostic(self._visited))
 
-    def _fix(self, diagnostic: Diagnostic) -> None:
-        assert diagnostic.fix is not None
+    def _apply_fix(self, diagnostic: Diagnostic, fix: Fix) -> None:
         if diagnostic.line != self.editor.cursor_location[0] + 1:
             self._move_to(diagnostic)
-        self._file.offer_fix(diagnostic, diagnostic.fix)
+        self._file.apply_fix(fix)
+
+    def _offer_fix(self, diagnostic: Diagnostic, fix: Fix) -> None:
+        self._move_to(diagnostic)
+        self._file.offer_fix(diagnostic, fix)
 
     def go_to_setting(self, option: Option) -> None:
         """Put the cursor on the value of an option. If the file lacks the option, prepare a line for it."""
@@ -439,7 +452,8 @@ class ConfigurationPane(WizardPage):
         if diagnostic is None or diagnostic.fix is None:
             reason = reason or "This line has no automatic fix."
             return KeyBinding(key, "fix", do_nothing, "apply the suggested fix", reason)
-        return KeyBinding(key, diagnostic.fix.title, partial(self._fix, diagnostic), "apply the suggested fix", reason)
+        apply_fix = partial(self._apply_fix, diagnostic, diagnostic.fix)
+        return KeyBinding(key, diagnostic.fix.title, apply_fix, "apply the suggested fix", reason)
 
     def _error_key(self) -> KeyBinding:
         """Return the binding with which Enter fixes the selected or first error, or opens the editor there."""
@@ -447,7 +461,7 @@ class ConfigurationPane(WizardPage):
         error = next((error for error in errors if error == self.selected), errors[0])
         reason = self.console.refusal()
         if error.fix is not None:
-            return KeyBinding("enter", error.fix.title, partial(self._fix, error), "", reason)
+            return KeyBinding("enter", error.fix.title, partial(self._offer_fix, error, error.fix), "", reason)
         if not self.conf.round_trips:
             return KeyBinding("enter", "regenerate", self._file.confirm_propose, "", reason)
         return KeyBinding("enter", f"edit line {error.line}", partial(self._edit_at, error), "", reason)

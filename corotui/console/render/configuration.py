@@ -1,6 +1,6 @@
 """The texts of the panels beside the corosync.conf editor: the effect, the problems and the help for an option."""
 
-from collections.abc import Container, Sequence
+from collections.abc import Container, Mapping, Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
@@ -199,5 +199,9 @@ def _render_fact(label: str, value: str, context: RenderContext) -> list[Row]:
     return context.text(value, first=faint(label.ljust(_LABEL_WIDTH))) if value else []
 
 
-def render_no_option(context: RenderContext) -> PanelText:
-    return PanelText(_title("Help"), context.note("No option on this line."))
+def render_no_option(tips: Mapping[str, str], context: RenderContext) -> PanelText:
+    """`tips` has the purpose of some keys."""
+    rows = context.note("No option on this line.")
+    for key, purpose in tips.items():
+        rows += context.note(purpose, first=StyledLine((key, "key"), " "))
+    return PanelText(_title("Help"), rows)
