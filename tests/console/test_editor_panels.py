@@ -95,7 +95,7 @@ async def test_new_cluster_shows_all_figures_and_no_running_column() -> None:
     async with editing() as ui:
         assert panel(ui, "Effect") == (
             "Effect token 3650 ms dead node 8.0 s may fail 1 node quorum 2 of 3 transport knet encrypted yes "
-            "link down 2.7 s membership about 2 s"
+            "link down 2.7 s membership ~2 s"
         )
 
 
@@ -125,12 +125,32 @@ async def test_file_on_one_line_never_shows_default_values() -> None:
 async def test_squeezed_panels_can_be_read_in_full() -> None:
     async with editing(TWO_PROBLEMS) as ui:
         assert "membership" not in ui.text
-        await ui.press("tab", "tab")
+        await click(ui, "dead node")
         assert "encrypted yes" in panel(ui, "Effect")
     async with editing(TWO_PROBLEMS, (60, 40)) as ui:
         await ui.press("f8", "f1")
         for text in ("The unique ID", "Rejected at start.", "corosync ignores this option.", "membership"):
             assert text in ui.words
+
+
+async def test_empty_help_gives_way_to_a_long_problem() -> None:
+    async with editing(CONF.replace(b"knet", b"udpu")) as ui:
+        assert "To avoid that, use transport: knet. Rejected at start. f Adjust to udpu" in panel(ui, "Problems")
+
+
+async def test_text_is_drawn_again_after_a_change_of_the_theme_or_of_a_mark() -> None:
+    def backgrounds() -> set[object]:
+        return {segment.style.bgcolor for line in ui.app.frame() for segment in line if segment.text == "nodelist"}
+
+    async with editing(CONF.replace(b"nodeid: 1", b"nodeid: 2"), (80, 40)) as ui:
+        assert "20✗" in ui.text
+        await go_to(ui, "nodeid")
+        await ui.press("backspace", "1", "escape")
+        assert "20✗" not in ui.text
+        dark = backgrounds()
+        await ui.press("colon", *"theme light", "enter")
+        assert backgrounds().isdisjoint(dark)
+        assert dark
 
 
 async def test_arrow_keys_browse_a_readonly_file_with_its_help() -> None:
@@ -167,6 +187,10 @@ async def test_missing_setting_gets_a_line_that_escape_withdraws(tmp_path: Path)
         assert read_draft(tmp_path / ".corotui/draft.conf") is None
         await ui.press("escape")
         assert ui.pane.conf.data == CONF
+        await ui.press("colon", *"token", "enter")
+        page = ui.pane
+        await click(ui, "Network")
+        assert page.conf.data == CONF
         await ui.press("colon", *"token", "enter", *"5000", "escape")
         assert ui.pane.conf.data == WITH_TOKEN
 

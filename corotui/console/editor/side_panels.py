@@ -44,6 +44,11 @@ def problem_room(size: Size, wanted: Sequence[int]) -> int:
     return size.height - 3 * BORDERS - wanted[0] - wanted[2] - 1
 
 
+def is_crowded(size: Size, wanted: Sequence[int]) -> bool:
+    """True if the problems do not fit, even if the other panels have only their least lines."""
+    return wanted[1] > problem_room(size, [min(wanted[0], _LEAST[0]), 0, min(wanted[2], _LEAST[2])]) + 1
+
+
 def fix_label_width(size: Size) -> int:
     return size.width - BORDERS - _BUTTON_MARGINS
 
@@ -111,7 +116,10 @@ class SidePanels(ConsolePart, Vertical):
     def show(
         self, size: Size, texts: Sequence[PanelText], wanted: Sequence[int], fix: KeyBinding | None, *, help_first: bool
     ) -> None:
-        """Show the texts of the effect, the problems and the help. `fix` becomes a button below the problems."""
+        """Show the effect, the problems and the help. A panel that has 0 `wanted` lines is hidden.
+
+        `fix` becomes a button below the problems.
+        """
         self.styles.width = size.width
         self.styles.height = size.height
         if size.height < _MIN_ALL:
@@ -119,10 +127,13 @@ class SidePanels(ConsolePart, Vertical):
         else:
             order = [2, 1, 0] if help_first else [1, 2, 0]
             focused = [index for index in (0, 2) if self._lists[index].has_focus]
-            lines = share_lines(size.height - 3 * BORDERS, wanted, focused + order)
-            heights = [number + BORDERS for number in lines]
+            shown = sum(number > 0 for number in wanted)
+            lines = share_lines(size.height - shown * BORDERS, wanted, focused + order)
+            heights = [number + BORDERS if number else 0 for number in lines]
         for panel, row_list, text, height in zip(self._panels, self._lists, texts, heights, strict=True):
             panel.set_height(height)
+            if row_list.has_focus and not height:
+                self.problems.focus()
             panel.show_title(text.title.truncate(size.width - 6), text.note.truncate(size.width - 6))
             if row_list.scroll_y and row_list is not self.problems and row_list.rows != text.rows:
                 row_list.show_from(0)

@@ -1,5 +1,6 @@
 """The text area: indentation, comments, matches, completion, and the marks in the text and its gutter."""
 
+import math
 import re
 from bisect import bisect_left
 from collections.abc import Callable, Mapping, Sequence
@@ -10,6 +11,7 @@ from rich.style import Style
 from rich.text import Text
 from textual import events
 from textual.binding import Binding, BindingType
+from textual.geometry import Size
 from textual.strip import Strip
 from textual.widgets import TextArea
 from textual.widgets.text_area import Document, Location, Selection, TextAreaTheme
@@ -25,6 +27,7 @@ from corotui.console.render.layout import GLYPHS, Piece
 from corotui.console.terminal.app import ConsolePart
 from corotui.patterns import regex
 
+_WIDTH_STEP = 32  # cells
 _SECTION = regex(r"^\s*([A-Za-z0-9_.-]+)\s*\{")
 _SETTING = regex(r"^\s*([A-Za-z0-9_.-]+)\s*:")
 
@@ -73,6 +76,10 @@ class Editor(ConsolePart, TextArea):
 
     def on_resize(self) -> None:
         self.call_after_refresh(self.scroll_cursor_visible)
+
+    def validate_virtual_size(self, size: Size) -> Size:
+        """Round the width up. Otherwise each key in the longest line would lay out the whole screen."""
+        return Size(math.ceil(size.width / _WIDTH_STEP) * _WIDTH_STEP, size.height)
 
     def on_key(self, event: events.Key) -> None:
         if event.key in ("up", "down") and len(self.completions) > 1:

@@ -27,6 +27,7 @@ from corotui.console.editor.side_panels import (
     ProblemList,
     SidePanels,
     fix_label_width,
+    is_crowded,
     problem_room,
     side_size,
     typing_lines,
@@ -163,6 +164,8 @@ class ConfigurationPane(WizardPage):
             problems = self._render_problems([current] if current else [], context, on_button)
         if not self.is_typing:
             wanted[1] = len(problems.rows) + (button is not None)
+            if self._explained_option is None and is_crowded(size, wanted):
+                wanted[2] = 0
         self._side.show(size, (effect, problems, about), wanted, button, help_first=self._is_help_first)
         if self.is_typing:
             self.row_list.select(current)
@@ -208,16 +211,19 @@ class ConfigurationPane(WizardPage):
         note = faint(f"nodes as of {format_clock(checked_at)}" if checked_at else "")
         return PanelText(text.title, [*notice, *text.rows], note)
 
-    def _render_help(self, context: RenderContext) -> PanelText:
-        """Explain the chosen completion, or else the option on the cursor line."""
-        conf = self.conf
+    @property
+    def _explained_option(self) -> Option | None:
+        """The option of the chosen completion, or else that of the cursor line."""
         editor = self.editor
         if editor.completions:
-            option = editor.completions[editor.completion_index].option
-        else:
-            option = self._lookup.missing_option or option_at(conf.document, editor.cursor_location[0] + 1)
+            return editor.completions[editor.completion_index].option
+        return self._lookup.missing_option or option_at(self.conf.document, editor.cursor_location[0] + 1)
+
+    def _render_help(self, context: RenderContext) -> PanelText:
+        conf = self.conf
+        option = self._explained_option
         if option is None:
-            tips = {self._shown_key(key): text for key, text in _TIPS.items()} if editor.has_focus else {}
+            tips = {self._shown_key(key): text for key, text in _TIPS.items()} if self.editor.has_focus else {}
             return render_no_option(tips, context)
         applied = ("", "")
         if conf.running is not None:
@@ -276,12 +282,12 @@ class ConfigurationPane(WizardPage):
     def on_input_changed(self) -> None:
         self._follow_editor()
 
-    def on_row_list_moved(self, event: ProblemList.Moved) -> None:
-        event.prevent_default()
-        if not self.is_typing:
-            if isinstance(self.selected, Diagnostic):
-                self._move_to(self.selected)
-            self.update_content()
+    def on_hide(self) -> None:
+        self._lookup.withdraw_prepared_line()
+
+    def on_row_list_moved(self) -> None:
+        if not self.is_typing and isinstance(self.selected, Diagnostic):
+            self._move_to(self.selected)
 
     def on_problem_list_clicked(self, event: ProblemList.Clicked) -> None:
         self._move_to(event.diagnostic)

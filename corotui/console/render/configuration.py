@@ -54,7 +54,7 @@ def _figures(document: Document, release: Version) -> dict[str, str]:
         "transport": effects.transport,
         "encrypted": "yes" if effects.encrypted else "no",
         "link down": "" if slowest is None else f"{slowest / 1000:.1f} s",
-        "membership": f"about {max(1, round(effects.ring_forms_ms / 1000))} s",
+        "membership": f"~{max(1, round(effects.ring_forms_ms / 1000))} s",
     }
 
 
