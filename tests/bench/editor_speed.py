@@ -17,7 +17,7 @@ from corotui.__main__ import main as corotui_main
 from corotui.console import app
 from corotui.directory.directory import Directory
 from tests.bench.key_speed import answer_time
-from tests.console.editing import cluster, two_link_conf
+from tests.support.editing import cluster, two_link_conf
 from tests.support.fake_workflow import FakeWorkflow
 from tests.support.terminal import terminal
 

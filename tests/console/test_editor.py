@@ -15,9 +15,9 @@ from corotui.console.editor.edited_conf import read_draft, to_text
 from corotui.errors import RefusedError
 from corotui.workflow.findings import conf_findings
 from corotui.workflow.state import Step, WorkflowState
-from tests.console.editing import panel
 from tests.support import console_states, states
 from tests.support.console_states import CONF
+from tests.support.editing import panel
 from tests.support.open_console import Console, console
 
 pytestmark = pytest.mark.slow

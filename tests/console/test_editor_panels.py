@@ -15,8 +15,8 @@ from corotui.console.editor.edited_conf import read_draft
 from corotui.console.editor.lines import changed_lines
 from corotui.console.session import Session
 from corotui.workflow.state import Step
-from tests.console.editing import cluster, cursor_line, editing, go_to, panel
 from tests.support.console_states import CONF
+from tests.support.editing import cluster, cursor_line, editing, go_to, panel
 from tests.support.mouse import click
 from tests.support.open_console import console
 

@@ -9,9 +9,9 @@ from textual import events
 
 from corotui.conf.document import conf_nodes, option_value
 from corotui.workflow.state import Step
-from tests.console.editing import panel
 from tests.support import console_states, states
 from tests.support.console_states import CONF
+from tests.support.editing import panel
 from tests.support.open_console import Console, console
 
 UDPU = CONF.replace(b"knet", b"udpu")

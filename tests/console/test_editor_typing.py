@@ -6,8 +6,8 @@ import pytest
 
 from corotui.conf.document import conf_nodes, parse
 from corotui.console.keymap.reader import read_keymap
-from tests.console.editing import cursor_line, editing, go_to, panel, two_link_conf
 from tests.support.console_states import CONF
+from tests.support.editing import cursor_line, editing, go_to, panel, two_link_conf
 from tests.support.mouse import click
 
 pytestmark = pytest.mark.slow

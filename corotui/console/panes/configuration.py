@@ -205,7 +205,7 @@ class ConfigurationPane(WizardPage):
     ) -> PanelText:
         text = render_problems(self.conf.diagnostics, explained, on_button, context)
         if not self.conf.data:
-            return text._replace(rows=context.note(_EMPTY.format(key=self._shown_key("e"))))
+            return PanelText(text.title, context.note(_EMPTY.format(key=self._shown_key("e"))))
         notice = [] if self.conf.round_trips else context.text(READ_ONLY, first=mark("needs"))
         checked_at = super().data_time(self.state)
         note = faint(f"nodes as of {format_clock(checked_at)}" if checked_at else "")
