@@ -64,6 +64,7 @@ async def test_replace_changes_one_match_or_all_and_is_undone_in_one_step() -> N
         once = CONF.replace(b"10.77.0.2", b"10.78.0.2")
         assert ui.pane.conf.data == once
         assert "match 2 of 2" in ui.text
+        assert "  quorum {" in ui.text, "the view is not moved sideways"
         await click(ui, "Replace all")
         assert ui.pane.conf.data == CONF.replace(b"10.77.", b"10.78.")
         assert "Replaced 2 occurrences." in ui.text

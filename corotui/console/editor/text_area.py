@@ -11,7 +11,7 @@ from rich.style import Style
 from rich.text import Text
 from textual import events
 from textual.binding import Binding, BindingType
-from textual.geometry import Size
+from textual.geometry import Offset, Size
 from textual.strip import Strip
 from textual.widgets import TextArea
 from textual.widgets.text_area import Document, Location, Selection, TextAreaTheme
@@ -80,6 +80,15 @@ class Editor(ConsolePart, TextArea):
     def validate_virtual_size(self, size: Size) -> Size:
         """Round the width up. Otherwise each key in the longest line would lay out the whole screen."""
         return Size(math.ceil(size.width / _WIDTH_STEP) * _WIDTH_STEP, size.height)
+
+    def scroll_cursor_visible(self, center: bool = False, animate: bool = False) -> Offset:
+        """Center only the line. Textual would also center the column, and hide the start of all lines."""
+        before = self.scroll_offset
+        if center:
+            super().scroll_cursor_visible(center=True)
+            self.scroll_to(x=0, animate=False, force=True, immediate=True)
+        super().scroll_cursor_visible(animate=animate)
+        return self.scroll_offset - before
 
     def on_key(self, event: events.Key) -> None:
         if event.key in ("up", "down") and len(self.completions) > 1:
