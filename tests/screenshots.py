@@ -35,7 +35,7 @@ from corotui.changes.reboot.model import RebootStep
 from corotui.console.app import load_workflow
 from corotui.console.clusters import ClusterListScreen
 from corotui.console.dialogs.base import Dialog
-from corotui.console.editor import Editor
+from corotui.console.editor.text_area import Editor
 from corotui.console.main_screen import MainScreen
 from corotui.console.session import Session
 from corotui.console.style import StyleContext

@@ -64,7 +64,7 @@ TOPICS = (
         about="Shows corosync.conf exactly as it will be on the nodes, with the resulting timeouts and votes. "
         '"token" includes the time that corosync adds for each node after the second. '
         '"dead node" is how long a silent node remains a member. '
-        "Here, / searches the text, and a pasted file replaces it.",
+        "Here, / searches the text, and a pasted file replaces it. Ctrl+P finds a setting by its name.",
         why="corosync stops at the first error and silently accepts many others. The editor reports them as you type.",
         commands=("corotui conf check corosync.conf", "corotui conf explain token"),
         node_commands=("man corosync.conf", "corosync -t"),

@@ -13,7 +13,7 @@ from corotui.cluster.events import Note
 from corotui.cluster.model import InstallMethod
 from corotui.console import background
 from corotui.console.dialogs.fields import FormFields
-from corotui.console.editor import Editor
+from corotui.console.editor.text_area import Editor
 from corotui.console.keys import MAX_HINTS, KeyBinding, choose_hints, do_nothing
 from corotui.console.widgets import MessageBar
 from corotui.engine.approve.refusal import Override, Refusal

@@ -7,8 +7,8 @@ from corotui.cluster.text import lines_of
 from corotui.conf.document import parse
 from corotui.conf.semantic_diff import diff_documents
 from corotui.conf.version import Version
-from corotui.console.panes.rollout import render_diff
 from corotui.console.render.layout import RenderContext, Row, sections
+from corotui.console.render.rollout import render_diff
 
 
 def render_differences(

@@ -45,7 +45,7 @@ from corotui.console.render.configuration import (
 )
 from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, mark, sections
 from corotui.console.session import UNSAVED_REASON, Session
-from corotui.console.wizard.head import Question
+from corotui.console.wizard.head import PageQuestion
 from corotui.console.wizard.page import WizardPage
 from corotui.workflow.state import Step, WorkflowState
 
@@ -66,7 +66,7 @@ class ConfigurationPane(WizardPage):
     #editing.stacked { layout: vertical; }
     """
     step = Step.CONFIGURATION
-    question = Question("Is this the right corosync.conf?")
+    question = PageQuestion("Is this the right corosync.conf?")
     page_keys = ("e", "D", "f4", "ctrl+z")
 
     def __init__(self, console: Session) -> None:

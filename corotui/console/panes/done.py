@@ -10,7 +10,7 @@ from corotui.console.render.done import render_built
 from corotui.console.render.first_service import render_first_service
 from corotui.console.render.layout import RenderContext, Row, sections
 from corotui.console.render.rollout import render_ring_picture
-from corotui.console.wizard.head import Question
+from corotui.console.wizard.head import PageQuestion
 from corotui.console.wizard.page import WizardPage
 from corotui.workflow.first_service import ServiceStage, service_stage
 from corotui.workflow.state import Step, WorkflowState
@@ -39,16 +39,16 @@ class DonePane(WizardPage):
     def title(self) -> str:
         return f"Cluster {self.state.cluster.name}"
 
-    def ask(self, state: WorkflowState) -> Question:
+    def ask(self, state: WorkflowState) -> PageQuestion:
         overview = self.console.overview
         if not state.is_formed or overview is None:
-            return Question("The cluster is not running yet.")
+            return PageQuestion("The cluster is not running yet.")
         stage = service_stage(state, self.style_context.now())
         if stage in _QUESTIONS:
-            return Question(_QUESTIONS[stage])
+            return PageQuestion(_QUESTIONS[stage])
         if overview.troubles:
-            return Question("The cluster needs attention. The overview has the details.")
-        return Question("The cluster is ready. What do you want to do next?")
+            return PageQuestion("The cluster needs attention. The overview has the details.")
+        return PageQuestion("The cluster is ready. What do you want to do next?")
 
     def update_content(self) -> None:
         start_due_check(self.console, self.style_context.now())

@@ -16,7 +16,7 @@ from corotui.console.render.fencing import DeviceItem, render_devices, render_po
 from corotui.console.render.layout import RenderContext, Row, mark, sections
 from corotui.console.render.progress import render_progress
 from corotui.console.session import Session
-from corotui.console.wizard.head import Question
+from corotui.console.wizard.head import PageQuestion
 from corotui.console.wizard.page import WizardPage
 from corotui.stack.pacemaker.cib import FenceDevice
 from corotui.workflow.fencing_stage import (
@@ -79,7 +79,7 @@ class FencingPane(WizardPage):
     """Enter does whatever fencing lacks next: it adds devices, checks them, or tests them."""
 
     step = Step.FENCING
-    question = Question(
+    question = PageQuestion(
         "How can the cluster switch off a failed node?",
         "Without fencing, a service can run on two nodes and damage its data.",
     )

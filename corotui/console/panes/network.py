@@ -11,7 +11,7 @@ from corotui.console.dialogs.forms import Form
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.render.layout import RenderContext, Row
 from corotui.console.render.network import name_warnings, render_evidence, render_subnets
-from corotui.console.wizard.head import Question
+from corotui.console.wizard.head import PageQuestion
 from corotui.console.wizard.page import WizardPage
 from corotui.errors import UsageError
 from corotui.stack.facts.model import IpNetwork
@@ -46,7 +46,7 @@ class NetworkPane(WizardPage):
     """Chooses the links and tests them with UDP. Enter generates the configuration from them."""
 
     step = Step.NETWORK
-    question = Question(
+    question = PageQuestion(
         "Which networks should carry the cluster's traffic?",
         "Two separate networks keep the cluster together if one fails.",
     )

@@ -22,7 +22,7 @@ from corotui.console.render.layout import (
 )
 from corotui.console.render.nodes import mixed_up_hosts, render_nodes
 from corotui.console.session import Session
-from corotui.console.wizard.head import Question
+from corotui.console.wizard.head import PageQuestion
 from corotui.console.wizard.login_form import MACHINES, QUESTION, LoginForm
 from corotui.console.wizard.page import WizardPage
 from corotui.errors import HostKeyError, NodeUnreachableError, UsageError
@@ -72,12 +72,14 @@ class NodesPane(WizardPage):
     def title(self) -> str:
         return "Machines"
 
-    def ask(self, state: WorkflowState) -> Question:
+    def ask(self, state: WorkflowState) -> PageQuestion:
         if not state.is_formed:
             return self.question
         if self.form.display or state.new_nodes:
-            return Question("Which machines will join the cluster?", "Nothing changes until you approve the rollout.")
-        return Question("Do you want to add, change or remove a node?")
+            return PageQuestion(
+                "Which machines will join the cluster?", "Nothing changes until you approve the rollout."
+            )
+        return PageQuestion("Do you want to add, change or remove a node?")
 
     @property
     def is_typing(self) -> bool:

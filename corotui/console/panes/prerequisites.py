@@ -6,7 +6,7 @@ from corotui.cluster.finding import Finding, Severity
 from corotui.console.keys import KeyBinding
 from corotui.console.render.layout import RenderContext, Row
 from corotui.console.render.prerequisites import render_checks, render_reasons, setup_findings
-from corotui.console.wizard.head import Question
+from corotui.console.wizard.head import PageQuestion
 from corotui.console.wizard.page import WizardPage
 from corotui.setup.prerequisites.table import PREREQUISITES, Prerequisite
 from corotui.workflow.state import Step, WorkflowState
@@ -20,7 +20,7 @@ class PrerequisitesPane(WizardPage):
     """Shows each check for each node. Enter fixes the errors on all nodes, and `f` the selected problem."""
 
     step = Step.PREREQUISITES
-    question = Question("Are the machines ready?", "Select a check to see why it matters, and how to fix it.")
+    question = PageQuestion("Are the machines ready?", "Select a check to see why it matters, and how to fix it.")
     page_keys = ("r", "v", "f")
     _shows_all = False
     _worst: object = None

@@ -15,8 +15,7 @@ from corotui.console.panes.base import why_not_interrupted
 from corotui.console.render.layout import RenderContext, Row, sections
 from corotui.console.render.progress import render_steps
 from corotui.console.render.rollout import has_succeeded, render_live_log, render_ring_picture, render_rollout
-from corotui.console.render.rollout import render_diff as render_diff
-from corotui.console.wizard.head import Question
+from corotui.console.wizard.head import PageQuestion
 from corotui.console.wizard.page import WizardPage
 from corotui.engine.nodes.node_plan import ABSENT, KeyAction
 from corotui.monitor.model import Ring
@@ -57,7 +56,7 @@ class RolloutPane(WizardPage):
     """Shows the plan. Enter runs it after a confirmation, and Esc stops it at the next safe point."""
 
     step = Step.ROLLOUT
-    question = Question("Roll out this plan?", "Nothing changes until you have confirmed it.")
+    question = PageQuestion("Roll out this plan?", "Nothing changes until you have confirmed it.")
     page_keys = ("v", "r")
 
     _was_set_up = False
@@ -72,18 +71,18 @@ class RolloutPane(WizardPage):
             self.workflow.rollout.dismiss_result()  # it would read as the result of the next change
         self.console.plan_if_needed()
 
-    def ask(self, state: WorkflowState) -> Question:
+    def ask(self, state: WorkflowState) -> PageQuestion:
         progress = state.progress_of(Step.ROLLOUT)
         if progress is not None and progress.running:
-            return Question("The rollout is running.")
+            return PageQuestion("The rollout is running.")
         if state.recoverable:
-            return Question("A change was interrupted. How do you want to continue?")
+            return PageQuestion("A change was interrupted. How do you want to continue?")
         if has_succeeded(state):
-            return Question("The rollout has succeeded.")
+            return PageQuestion("The rollout has succeeded.")
         if progress is not None and progress.error:
-            return Question("The rollout has failed. How do you want to continue?")
+            return PageQuestion("The rollout has failed. How do you want to continue?")
         if state.plan is not None and state.plan.is_empty:
-            return Question("There is nothing to roll out.")
+            return PageQuestion("There is nothing to roll out.")
         return self.question
 
     @property

@@ -26,7 +26,7 @@ from corotui.console.render.software import (
 )
 from corotui.console.session import Session
 from corotui.console.widgets import RowList
-from corotui.console.wizard.head import Question
+from corotui.console.wizard.head import PageQuestion
 from corotui.console.wizard.page import WizardPage
 from corotui.setup.source.releases import Release, named_release, read_manifest, version_to_build
 from corotui.setup.source.settings import with_archive
@@ -41,7 +41,7 @@ class SoftwarePane(WizardPage):
     """The pane of the Software step. Enter removes whatever prevents the installation, and then installs."""
 
     step = Step.SOFTWARE
-    question = Question(
+    question = PageQuestion(
         "Which corosync do you want?", "All nodes get the same release. You will see the plan before it runs."
     )
     page_keys = ("c", "e", "f")
@@ -59,11 +59,11 @@ class SoftwarePane(WizardPage):
 
     # Rendering
 
-    def ask(self, state: WorkflowState) -> Question:
+    def ask(self, state: WorkflowState) -> PageQuestion:
         if running_work(state):
-            return Question("corotui is working on the nodes.", "You can visit the other pages meanwhile.")
+            return PageQuestion("corotui is working on the nodes.", "You can visit the other pages meanwhile.")
         if state.failed_install:
-            return Question("The installation has failed. How do you want to continue?")
+            return PageQuestion("The installation has failed. How do you want to continue?")
         return self.question
 
     @property

@@ -19,7 +19,7 @@ _MIN_HINT = 24  # the same for the hint
 _MIN_GAPS = 30  # the same for empty lines around the steps
 
 
-class Question(NamedTuple):
+class PageQuestion(NamedTuple):
     """What a page asks, and one line that helps to answer it."""
 
     text: str
@@ -62,7 +62,7 @@ class WizardHead(ConsolePart, Vertical):
         self._hint = StatusLine()
         super().__init__(self._steps, self._question, self._hint)
 
-    def show(self, states: Mapping[Step, StepState], current: Step, question: Question, width: int) -> None:
+    def show(self, states: Mapping[Step, StepState], current: Step, question: PageQuestion, width: int) -> None:
         self._steps.show_tabs(render_steps(states, current, width))
         self._question.show(StyledLine(" ", (question.text, "strong")).truncate(width))
         self._hint.show(StyledLine(" ", faint(question.hint)).truncate(width) if question.hint else EMPTY_LINE)

@@ -11,11 +11,13 @@ from corotui.console.dialogs.fields import NO, YES, FieldCheck, FieldError, Form
 from corotui.console.login import CHECKS, SSH_HINTS, check_hosts, listed_nodes, parse_hosts
 from corotui.console.render.layout import RenderContext, Row, faint, mark
 from corotui.console.render.nodes import ssh_target
-from corotui.console.wizard.head import Question
+from corotui.console.wizard.head import PageQuestion
 
 MACHINES = "machines"
 CLUSTER = "cluster name"
-QUESTION = Question("Which machines will form the cluster?", "They need only sshd. Connecting changes nothing on them.")
+QUESTION = PageQuestion(
+    "Which machines will form the cluster?", "They need only sshd. Connecting changes nothing on them."
+)
 _MIN_TABLE = 8  # lines that the form leaves for the table below it
 _HINTS = {MACHINES: "10.0.0.[11-13], db1 db2, or paste", **SSH_HINTS}
 

@@ -12,7 +12,7 @@ from corotui.console.panes.base import StepPane
 from corotui.console.render.layout import RenderContext, Row, plain_text
 from corotui.console.session import Session
 from corotui.console.widgets import RowList
-from corotui.console.wizard.head import Question
+from corotui.console.wizard.head import PageQuestion
 from corotui.workflow.next_action import NextAction, NextActionKind
 from corotui.workflow.state import WorkflowState
 
@@ -25,7 +25,7 @@ class WizardPage(StepPane):
     The screen shows the question and the buttons, so that they keep their places.
     """
 
-    question: ClassVar[Question]
+    question: ClassVar[PageQuestion]
     page_keys: ClassVar[Sequence[str]] = ()
     """The default keys that have a button beside the main one, the most important first."""
 
@@ -42,7 +42,7 @@ class WizardPage(StepPane):
             yield from self.panel_parts()
         yield self.evidence_panel
 
-    def ask(self, state: WorkflowState) -> Question:
+    def ask(self, state: WorkflowState) -> PageQuestion:
         return self.question
 
     def main_key(self) -> KeyBinding:
