@@ -182,6 +182,7 @@ async def take_list(folder: Path) -> None:
             path: replace(overview, directory=path, name=path.name, at=now)
             for path, overview in ((Path(home, name), overview) for name, overview in LISTED.items())
         }
+        await asyncio.to_thread(Path(home, "ec2.pem").touch)
         for path in seen:
             Directory.create(path, path.name)
         app = ConsoleApp(StyleContext())
@@ -190,7 +191,6 @@ async def take_list(folder: Path) -> None:
         async with app.run_test(size=SIZE) as pilot:
             await pilot.pause(0.5)
             save(app, folder / "clusters.svg")
-            Path(home, "ec2.pem").touch()
             await pilot.press("n", *"shop", "tab", *"10.0.0.[11-13]", "tab", *"ec2-user", "tab", *"~/ec2.pem")
             await pilot.pause(0.5)
             save(app, folder / "new-cluster.svg")

@@ -14,7 +14,7 @@ from corotui.monitor.history.legacy import legacy_event
 from corotui.monitor.model import Ring
 from corotui.workflow.state import InstallFailure, NodeStatus, Progress, ProgressCell, ProgressKind, Step, WorkflowState
 from tests.support import console_states as states
-from tests.support import editing, failover_states, fencing_states, overviews, reboot_states, reviews
+from tests.support import failover_states, fencing_states, overviews, reboot_states, reviews
 from tests.support import incident_samples as samples
 from tests.support.ring_shapes import cut_off, make_ring, names, state_of
 from tests.support.states import NAMES, NOW, facts
@@ -252,9 +252,7 @@ DIALOGS: tuple[Scene, ...] = (
     Scene("dialog-confirm-install", states.at(Step.SOFTWARE, states.discovered()), ("enter",)),
     Scene("dialog-confirm-rollout", states.planned(), ("enter",)),
     Scene("dialog-confirm-remove", states.fresh(), ("down", "x")),
-    Scene(
-        "dialog-find-setting", editing.cluster(states.CONF, running=states.CONF), ("ctrl+p", *"token", "enter", *"5000")
-    ),
+    Scene("dialog-find-setting", states.configured(), ("ctrl+p", *"token", "enter", *"5000")),
     Scene("dialog-completion", states.configured(), ("e", "down", "down", "end", "enter", *"tok")),
     Scene("dialog-add-node", states.empty(), ("a",)),
     Scene("dialog-edit-node", states.fresh(), ("down", "e")),

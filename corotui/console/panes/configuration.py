@@ -155,6 +155,8 @@ class ConfigurationPane(WizardPage):
         (fix,) = self.with_own_keys([self._fix_key()])
         has_button = fix.action is not do_nothing and fix.disabled_reason in ("", UNSAVED_REASON)
         button = fix if has_button and not self._search.is_open else None
+        if button and current and current is not self.conf.diagnostics[-1]:  # the button is below the last problem
+            button = replace(button, label=f"line {current.line}: {button.label}")
         on_button = current if button and len(button.label) <= fix_label_width(size) else None
         problems = self._render_problems(self.conf.diagnostics, context, on_button)
         wanted = [len(effect.rows), 0, len(about.rows)]

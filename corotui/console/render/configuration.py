@@ -145,8 +145,11 @@ def render_problems(
             rows += item(diagnostic, _render_reason(diagnostic, context, names_fix=diagnostic != on_button))
     if not serious:
         return PanelText(_title("Problems"), rows)
-    style: StyleName = "broken" if serious[0].severity is Severity.ERROR else "needs"
-    return PanelText(_title("Problems", StyledLine((f"{len(serious)} will not work", style))), rows)
+    errors = sum(diagnostic.severity is Severity.ERROR for diagnostic in serious)
+    remark = StyledLine((f"{errors} will not work", "broken"))
+    if not errors:
+        remark = StyledLine((format_count(len(serious), "warning"), "needs"))
+    return PanelText(_title("Problems", remark), rows)
 
 
 def _render_message(diagnostic: Diagnostic, context: RenderContext) -> list[Row]:
