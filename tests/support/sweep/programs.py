@@ -7,6 +7,7 @@ OPTIONAL = frozenset(
     {
         *("nft", "iptables", "iptables-save", "ip6tables-save", "ufw", "firewall-cmd"),
         *("timedatectl", "chronyc", "lldpctl", "dpkg-query", "rpm", "tc", "hostname", "unshare", "setpriv"),
+        *("ldconfig", "sshd"),  # another C library or SSH server lacks them, and the set-up then has nothing to check
     }
 )
 """Programs that a node need not have."""
@@ -26,7 +27,12 @@ PROTECTING = SHOW_THE_STATE | {
     *("cat", "grep", "mktemp", "sed"),  # the simulation of Pacemaker
 }
 """Programs whose answers protect data or quorum in a change."""
-MEANS = {"failover-test": "nft", "apply": "apt-get", "upgrade": "apt-get"}
+MEANS = {
+    "failover-test": "nft",
+    "apply": "apt-get",
+    "upgrade": "apt-get",
+    **dict.fromkeys(("link", "qdevice"), "corosync-cfgtool"),  # it reloads corosync
+}
 """The program without which a command cannot do its work."""
 ABOUT_THE_TOOL = frozenset(
     {
