@@ -62,7 +62,7 @@ TOPICS = (
     HelpTopic(
         "Configuration",
         about="Shows corosync.conf exactly as it will be on the nodes, with the resulting timeouts and votes. "
-        '"token" includes the time that corosync adds for each node after the second. '
+        '"real token" includes the time that corosync adds for each node after the second. '
         '"dead node" is how long a silent node remains a member. '
         "Here, / searches the text, and a pasted file replaces it. Ctrl+P finds a setting by its name.",
         why="corosync stops at the first error and silently accepts many others. The editor reports them as you type.",

@@ -309,6 +309,11 @@ class Ring:
     """The results of the operator's checks. A service that is not started has none."""
 
     @property
+    def has_voted_quorum(self) -> bool:
+        """True if the cluster is quorate by its votes. Without a provider, corosync calls every partition quorate."""
+        return self.quorate and any(view.total_votes is not None for view in self.nodes)
+
+    @property
     def failing_services(self) -> frozenset[str]:
         """The services that every view shows as down, although Pacemaker has started them."""
         checked = {result.service for result in self.checks if result.outcome is CheckOutcome.FAILED}

@@ -81,7 +81,8 @@ class Nodes(Operations):
             finally:
                 self.store.update(checking=frozenset())
             if packages:
-                await self.check_packages(again=True)
+                async with self.store.busy("checking the packages"):
+                    await self.check_packages(again=True)
 
     async def _close_limited_connections(self) -> None:
         """A connection keeps the MaxSessions of its login, also after the operator has corrected sshd's setting."""

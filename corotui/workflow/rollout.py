@@ -254,6 +254,7 @@ class Rollout(Operations):
             if not isinstance(plan.request, ConfRequest):
                 return await self.track(plan.title, self._change_services(approved, shells, stop), plan)
             if self._needs_setup_check(approved):
+                self.dismiss_result()  # that of an earlier attempt
                 await self.nodes.check_setup_again()
             edit = self.state.member_edit
             title = plan.request.title or f"Rollout to {format_count(len(plan.nodes), 'node')}"

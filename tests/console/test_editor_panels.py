@@ -40,7 +40,7 @@ async def test_text_keeps_its_place_and_size_whatever_is_typed(size: tuple[int, 
 
 async def test_click_and_f8_go_to_the_line_of_each_problem() -> None:
     async with editing(TWO_PROBLEMS) as ui:
-        assert "2 will not work" in panel(ui, "Problems")
+        assert "1 will not work" in panel(ui, "Problems")
         await click(ui, "Unknown option")
         assert "to_syslg" in cursor_line(ui)
         await ui.press("f8")

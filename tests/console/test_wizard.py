@@ -1,5 +1,6 @@
 """The frame of the set-up, and the controls and evidence of its pages."""
 
+import asyncio
 from dataclasses import replace
 from pathlib import Path
 
@@ -10,6 +11,7 @@ from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.model import Install, InstallMethod
 from corotui.conf.document import parse
 from corotui.console.dialogs.paths import complete_path
+from corotui.console.render.header import render_header
 from corotui.console.render.layout import RenderContext, plain_text
 from corotui.console.render.link_picture import draw_links, link_result
 from corotui.setup.network.probe_report import report_probe
@@ -257,3 +259,41 @@ async def test_last_page_does_not_call_a_cluster_with_a_problem_ready():
         assert "[Done]" in ui.text
         assert "is ready" not in ui.text
         assert "Problem" in ui.text
+
+
+async def test_approved_rollout_does_not_report_the_step_that_it_checks_again():
+    async with console(states.planned()) as ui:
+        ui.workflow.gate = asyncio.Event()
+        await ui.press("enter", "y")
+        await ui.become(replace(states.planned(), probe=None, busy="rolling out", busy_since=NOW))
+        assert "Network step" not in ui.text
+        assert "Go to" not in ui.text
+        ui.workflow.gate.set()
+
+
+async def test_corosync_1_is_not_offered_pacemaker():
+    old = states.discovered("1.4.2", running=40)
+    async with console(states.at(Step.SOFTWARE, old)) as ui:
+        assert "Also install Pacemaker" not in ui.text
+        await ui.become(replace(states.ring(), nodes=old.nodes))
+        await ui.press("left")
+        assert "[Done]" in ui.text
+        assert "Pacemaker" not in ui.text
+
+
+@pytest.mark.parametrize("votes", [3, None])
+def test_header_says_quorate_only_if_votes_are_counted(votes):
+    state = states.ring()
+    ring = replace(state.ring, nodes=tuple(replace(view, total_votes=votes) for view in state.ring.nodes))
+    header = render_header(replace(state, ring=ring), RenderContext(80, NOW)).plain
+    assert ("quorate" in header, "3 of 3 members" in header) == (votes is not None, True)
+
+
+async def test_link_that_is_checked_again_gets_its_number_back():
+    links = (link(0), replace(link(1), usable=True))
+    both = tuple(item.network for item in links)
+    async with console(replace(states.at(Step.NETWORK), links=links, chosen_links=both, probe=states.PASSED)) as ui:
+        await ui.press("space")
+        assert ui.workflow.state.chosen_links == both[1:]
+        await ui.press("space")
+        assert ui.workflow.state.chosen_links == both

@@ -3,12 +3,13 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
+from functools import partial
 
 from textual.widget import Widget
 
 from corotui.cluster.model import Install, InstallMethod, sha256_fault
 from corotui.console.dialogs.base import Sheet
-from corotui.console.dialogs.fields import FormFields
+from corotui.console.dialogs.fields import FieldError, FormFields
 from corotui.console.dialogs.forms import Form
 from corotui.console.dialogs.picking import PickDialog
 from corotui.console.render.layout import RenderContext, Row, faint, mark, sections
@@ -27,7 +28,7 @@ from corotui.setup.source.releases import (
 )
 from corotui.setup.source.settings import own_corosync, parse_location, with_archive, without_archive
 
-_DETAIL_LINES = 7
+_DETAIL_LINES = 6
 
 
 class ReleaseList(PickDialog[str]):
@@ -95,6 +96,15 @@ class ReleaseList(PickDialog[str]):
         self.answer(str(self.pick_list.selected) if key == "enter" else "")
 
 
+def _check_location(text: str, *, is_directory: bool) -> str:
+    """A URL gets no tick, because it is not fetched yet."""
+    try:
+        location = text and parse_location(text, is_directory=is_directory)
+    except UsageError as error:
+        raise FieldError(error.what, "not valid" if "://" in text else "not found") from None
+    return "found" if location.startswith("/") else ""
+
+
 class SourceForm(Form):
     """Prompts for an archive, its checksum and a mirror."""
 
@@ -119,7 +129,11 @@ class SourceForm(Form):
             "All fields are optional. The mirror is tried before the projects' sites. If no checksum is known, "
             "corotui will show the archive's checksum for you to confirm. Tab: next field. Ctrl+U: clear."
         )
-        fields = FormFields(hints, values, paths=("archive", "mirror"))
+        checks = {
+            "archive": partial(_check_location, is_directory=False),
+            "mirror": partial(_check_location, is_directory=True),
+        }
+        fields = FormFields(hints, values, paths=("archive", "mirror"), checks=checks)
         super().__init__("Archive and mirror", text, "save", fields, self._submit)
 
     @contextmanager
@@ -131,8 +145,7 @@ class SourceForm(Form):
 
     def _submit(self, values: Mapping[str, str]) -> None:
         release = self._parse_release(values["archive"], values["checksum"].lower())
-        with self._checking("mirror"):
-            mirror = values["mirror"] and parse_location(values["mirror"], is_directory=True)
+        mirror = values["mirror"] and parse_location(values["mirror"], is_directory=True)
         install = replace(self._install, mirror=mirror)
         if release is None:
             self._save(install if self._own is None else without_archive(install, self._own), None)

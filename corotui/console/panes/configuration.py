@@ -126,7 +126,7 @@ class ConfigurationPane(WizardPage):
             return "unsaved changes"
         if self.conf.data and self.conf.data != state.conf:
             return "proposed, not saved"
-        return super().summary(state)
+        return super().summary(state).removeprefix("corosync.conf ")
 
     def data_time(self, state: WorkflowState) -> float:
         return 0.0  # only the problems depend on the nodes, so their panel shows the time

@@ -10,6 +10,7 @@ from corotui.console.render.done import render_built
 from corotui.console.render.first_service import render_first_service
 from corotui.console.render.layout import RenderContext, Row, sections
 from corotui.console.render.rollout import render_ring_picture
+from corotui.console.render.software import works_with_pacemaker
 from corotui.console.wizard.head import PageQuestion
 from corotui.console.wizard.page import WizardPage
 from corotui.workflow.first_service import ServiceStage, service_stage
@@ -83,9 +84,11 @@ class DonePane(WizardPage):
         console = self.console
         about_add = "add a node to the cluster; shows the plan first"
         fencing = "fencing" if state.has_pacemaker or state.is_proxmox else "add Pacemaker"
+        show_fencing = partial(console.go_to_step, Step.FENCING)
+        too_old = "" if works_with_pacemaker(state) else "This release of corosync does not work with Pacemaker."
         return (
             *trial_keys(console, self.style_context.now()),
-            KeyBinding("7", fencing, partial(console.go_to_step, Step.FENCING), "set up and check fencing"),
+            KeyBinding("7", fencing, show_fencing, "set up and check fencing", too_old),
             KeyBinding("a", "add a node", console.add_node, about_add, console.refusal()),
             failover_key(console),
         )

@@ -56,9 +56,6 @@ class NetworkPane(WizardPage):
     _probed: object = None
     """What the last automatic probe was started for, so that one that fails is not repeated endlessly."""
 
-    def on_mount(self) -> None:
-        self.row_list.box_width = len("[x]")
-
     def title(self) -> str:
         return "Subnets"
 
@@ -68,6 +65,7 @@ class NetworkPane(WizardPage):
     def update_content(self) -> None:
         super().update_content()
         state = self.state
+        self.row_list.box_width = max((len(f"[x] {link.network}") for link in state.known_links), default=0)
         blocker = next((finding.key for finding in step_status(state, self.step).blockers), None)
         if blocker != self._blocker and not state.busy and self.row_list.rows:
             self._blocker = blocker
@@ -121,7 +119,13 @@ class NetworkPane(WizardPage):
         choose = self.workflow.edit.choose_links
         before = self.state.chosen_links
         used = [link.network for link in self.state.selected_links.values()]
-        choose([other for other in used if other != network] if network in used else [*used, network])
+        if network in used:
+            used.remove(network)
+        else:
+            # The better network gets the lower link number, in whichever order the boxes were checked.
+            ranks = {link.network: rank for rank, link in enumerate(self.state.known_links)}
+            used = sorted([*used, network], key=lambda other: ranks.get(other, len(ranks)))
+        choose(used)
         self.console.push_undo("the selection of links was changed", partial(choose, before))
 
     async def after_fix(self, findings: Sequence[Finding]) -> None:

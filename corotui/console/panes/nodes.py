@@ -77,9 +77,11 @@ class NodesPane(WizardPage):
             return self.question
         if self.form.display or state.new_nodes:
             return PageQuestion(
-                "Which machines will join the cluster?", "Nothing changes until you approve the rollout."
+                "Which machines will join the cluster?", "No member changes until you approve the rollout."
             )
-        return PageQuestion("Do you want to add, change or remove a node?")
+        return PageQuestion(
+            "Do you want to add, change or remove a node?", "→ leads to the other steps, such as Config."
+        )
 
     @property
     def is_typing(self) -> bool:
@@ -115,6 +117,8 @@ class NodesPane(WizardPage):
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> list[Row]:
         if not self._has_new_values or state.busy:
+            return render_nodes(state, context, has_form=set(self._added) == set(state.node_names))
+        if state.nodes and not self.form.fields.values[MACHINES]:
             return render_nodes(state, context)
         new = context.text(self._login_error, first=mark("needs")) if self._login_error else []
         has_others = not set(state.node_names) <= set(self._added)

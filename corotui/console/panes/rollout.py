@@ -75,6 +75,8 @@ class RolloutPane(WizardPage):
         progress = state.progress_of(Step.ROLLOUT)
         if progress is not None and progress.running:
             return PageQuestion("The rollout is running.")
+        if self._is_preparing:
+            return PageQuestion("corotui is working on the nodes.")
         if state.recoverable:
             return PageQuestion("A change was interrupted. How do you want to continue?")
         if has_succeeded(state):
@@ -84,6 +86,12 @@ class RolloutPane(WizardPage):
         if state.plan is not None and state.plan.is_empty:
             return PageQuestion("There is nothing to roll out.")
         return self.question
+
+    @property
+    def _is_preparing(self) -> bool:
+        """True between an approval and the rollout's first step. Earlier steps lose their results meanwhile."""
+        state = self.state
+        return self.console.background.is_changing and state.rollout_progress is None and state.reboot is None
 
     @property
     def _running_change(self) -> Progress | None:
@@ -133,6 +141,8 @@ class RolloutPane(WizardPage):
         return sections(rows, render_live_log(progress, self.console.activity_log.entries, room, context))
 
     def action(self) -> NextAction:
+        if self._is_preparing:
+            return NextAction("", NextActionKind.NONE, reason="Wait until the work on the nodes has ended.")
         if has_succeeded(self.state):
             return NextAction("Continue" if self._was_set_up else "Overview", NextActionKind.NEXT)
         return super().action()
@@ -154,6 +164,8 @@ class RolloutPane(WizardPage):
         return self.first_shown_at(state.plan)
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
+        if self._is_preparing and state.needs_setup and not state.packages_to_install:
+            return context.text("Checking the nodes and the links once more, before anything is changed.")
         return render_rollout(state, context)
 
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:

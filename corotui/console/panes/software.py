@@ -23,6 +23,7 @@ from corotui.console.render.software import (
     render_software,
     running_work,
     shown_findings,
+    works_with_pacemaker,
 )
 from corotui.console.session import Session
 from corotui.console.widgets import RowList
@@ -31,8 +32,9 @@ from corotui.console.wizard.page import WizardPage
 from corotui.setup.source.releases import Release, named_release, read_manifest, version_to_build
 from corotui.setup.source.settings import with_archive
 from corotui.workflow.next_action import NextActionKind
-from corotui.workflow.software import InstallChoice, install_obstacle
-from corotui.workflow.state import Progress, Step, WorkflowState
+from corotui.workflow.software import InstallChoice, install_obstacle, why_not_built
+from corotui.workflow.state import Progress, Step, StepState, WorkflowState
+from corotui.workflow.step_status import step_status
 
 _FAILURE_LOG_LINES = 30
 
@@ -60,10 +62,13 @@ class SoftwarePane(WizardPage):
     # Rendering
 
     def ask(self, state: WorkflowState) -> PageQuestion:
-        if running_work(state):
+        if running_work(state) or self.console.background.is_changing:
             return PageQuestion("corotui is working on the nodes.", "You can visit the other pages meanwhile.")
         if state.failed_install:
             return PageQuestion("The installation has failed. How do you want to continue?")
+        status = step_status(state, self.step)
+        if status.state is StepState.DONE and not why_not_built(state):
+            return PageQuestion(f"All nodes have {status.summary}. Continue with it?")
         return self.question
 
     @property
@@ -98,12 +103,14 @@ class SoftwarePane(WizardPage):
             self.evidence.follows = work is not None
             self.evidence.set_filter("")
             self.evidence.set_rows(())
+            if work is None:
+                self.call_after_refresh(self.evidence.show_from, 0)  # the log was scrolled to its end
             if self.has_focus_within:
                 self.evidence_panel.display = True
                 self.take_focus()
         self._offered = offered_versions(state) or self._offered
         has_own = state.is_proxmox or (state.has_pacemaker and not install.pacemaker)
-        has_choice = is_choosing(state) and not has_own
+        has_choice = is_choosing(state) and not has_own and (install.pacemaker or works_with_pacemaker(state))
         if self._pacemaker.has_focus and not has_choice:
             self.take_focus()
         self._pacemaker.display = has_choice
@@ -197,7 +204,7 @@ class SoftwarePane(WizardPage):
             InstallChoice.USE_SOURCE: ("build from source", partial(self._use_method, InstallMethod.SOURCE)),
             InstallChoice.CHOOSE_RELEASE: ("choose another release", self._open_releases),
             InstallChoice.ENTER_ARCHIVE: ("give an archive or mirror", self._open_form),
-            InstallChoice.CONFIRM_CHECKSUM: ("download and show the checksum", self._download_chosen),
+            InstallChoice.CONFIRM_CHECKSUM: ("get its checksum", self._download_chosen),
         }
         label, action = offers[choice]
         return KeyBinding("enter", label, action, disabled_reason=self.console.refusal())
@@ -214,8 +221,8 @@ class SoftwarePane(WizardPage):
         keys = [
             self.fix_key(shown_findings(state)),
             KeyBinding("space", "next choice", partial(self._use_method, following), "use the next method", reason),
-            KeyBinding("c", "choose a release", self._open_releases, "choose a release to build from source", reason),
-            KeyBinding("e", "my archive", self._open_form, "enter an archive, its checksum or a mirror", reason),
+            KeyBinding("c", "release…", self._open_releases, "choose a release to build from source", reason),
+            KeyBinding("e", "archive…", self._open_form, "enter an archive, its checksum or a mirror", reason),
             KeyBinding("B", "build here", self._build_on_selected, disabled_reason=reason or no_node),
             KeyBinding("P", "Pacemaker", toggle_pacemaker, disabled_reason=reason),
             self.commands_key(shown_findings(state)),

@@ -15,7 +15,11 @@ from corotui.conf.version import Version
 from corotui.console.render.layout import EMPTY_LINE, RenderContext, Row, StyledLine, StyleName, faint, item, mark
 
 NO_PROBLEMS = "No problems found."
-_STAGE_TEXT = {"parser": "Rejected by the parser.", "start": "Rejected at start.", "wrong": "Accepted, but wrong."}
+_STAGE_TEXT = {
+    "parser": "Rejected by the parser.",
+    "start": "Rejected at start.",
+    "wrong": "corosync would start anyway.",
+}
 _METHOD_STYLES: dict[ApplyMethod, StyleName] = {
     "none": "context",
     "reload": "strong",
@@ -47,7 +51,7 @@ def _figures(document: Document, release: Version) -> dict[str, str]:
     slowest = max(effects.link_down_ms.values(), default=None)
     has_votes = effects.votes is not None and effects.quorum is not None
     return {
-        "token": f"{effects.token_ms:.0f} ms",
+        "real token": f"{effects.token_ms:.0f} ms",
         "dead node": f"{effects.dead_node_ms / 1000:.1f} s",
         "may fail": format_count(effects.may_fail, "node"),
         "quorum": f"{effects.quorum} of {effects.votes}" if has_votes else "not used",
@@ -190,6 +194,8 @@ def render_option(option: Option, release: Version, applied: tuple[str, str], co
     if not option.is_known(release):
         rows += context.text(f"corosync {release} ignores this option.", style="needs")
     rows += context.text(option.doc)
+    if option.key == "totem.token" and release.grammar > 1:
+        rows += context.text("The real timeout adds token_coefficient for each node after the second.")
     for label, value in facts.items():
         rows += _render_fact(label, value, context)
     note = "" if option.change == "none" else f"a change needs {APPLY_METHODS[option.change]}"

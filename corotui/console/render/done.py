@@ -8,6 +8,7 @@ from corotui.conf.document import parse
 from corotui.conf.effects import ConfEffects, compute_effects
 from corotui.console.render.labelled import LabelledText, as_sentence, render_entries
 from corotui.console.render.layout import RenderContext, Row, StyleName
+from corotui.console.render.software import works_with_pacemaker
 from corotui.monitor.verdict.model import Trouble
 from corotui.setup.source.oldest_release import release_for
 from corotui.workflow.fencing_stage import FencingStage, fencing_stage
@@ -42,7 +43,7 @@ def render_built(state: WorkflowState, troubles: Sequence[Trouble], context: Ren
     entries.append(LabelledText("May fail", _describe_links(effects)))
     if fencing := _FENCING.get(fencing_stage(state)):
         entries.append(LabelledText("Fencing", fencing))
-    elif not has_pacemaker:
+    elif not has_pacemaker and works_with_pacemaker(state):
         entries.append(LabelledText("Services", "None. Pacemaker would start them, and move them after a failure."))
     entries.append(LabelledText("Files", f"Keep {state.directory} for later changes.", "context"))
     return render_entries(entries, context)

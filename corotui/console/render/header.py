@@ -194,7 +194,7 @@ def _describe_members(ring: Ring) -> str:
     if not ring.any_reachable:
         return ""
     members = f"{ring.member_count} members"
-    return f"quorate, {members}" if ring.quorate else members
+    return f"quorate, {members}" if ring.has_voted_quorum else members
 
 
 def _describe_unchecked(ring: Ring) -> str:

@@ -116,7 +116,11 @@ def _render_bindnetaddr(state: WorkflowState, context: RenderContext) -> list[Ro
             mask = f"{end.network.netmask} (/{end.network.prefixlen})"
             result = StyledLine("= ", (link.bindnetaddr, "strong"))
             lines.append((faint(f"link {number}"), str(end.address), f"AND {mask}", result))
-    return context.table(("", "address", "    netmask", "  bindnetaddr"), lines) if lines else []
+    if not lines:
+        return []
+    transport = "" if conf else "The transport will be udpu. "
+    about = context.note(f"{transport}corosync binds to the interface in the network bindnetaddr.")
+    return about + context.table(("", "address", "    netmask", "  bindnetaddr"), lines)
 
 
 def name_warnings(state: WorkflowState) -> list[Finding]:

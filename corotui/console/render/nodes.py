@@ -23,7 +23,7 @@ _CONNECTIONS = {
 _HEADS = ("name", "ssh target", "connection", "system", "corosync")
 
 
-def render_nodes(state: WorkflowState, context: RenderContext) -> list[Row]:
+def render_nodes(state: WorkflowState, context: RenderContext, *, has_form: bool = False) -> list[Row]:
     """Return a selectable list item for each node. Its row fills in when the machine answers."""
     nodes = state.cluster.nodes
     if not nodes:
@@ -42,7 +42,7 @@ def render_nodes(state: WorkflowState, context: RenderContext) -> list[Row]:
         below: list[Row] = []
         if status.error and status.connection.is_down:
             below += context.text(status.error, first="    ")
-            advice = _advice(status)
+            advice = _advice(status, has_form=has_form)
             if advice not in advised:
                 advised.add(advice)
                 below += context.text(advice, first="    ", style="needs")
@@ -110,13 +110,14 @@ def mixed_up_hosts(state: WorkflowState) -> Mapping[Node, Node]:
     return exchanged_hosts([node for node in state.cluster.nodes if node.name in misnamed], state.facts)
 
 
-def _advice(status: NodeStatus) -> str:
+def _advice(status: NodeStatus, *, has_form: bool) -> str:
     """Return the next step for a node that is down. It ends with the keys."""
     failure = status.failure
     step = failure.next_step if failure else ""
     if isinstance(failure, NodeUnreachableError | HostKeyError):
         step = failure.form_step or step
-    return f"{step} Press e to edit the ssh settings, or Enter to connect again.".lstrip()
+    edit = "correct the form above" if has_form else "edit the ssh settings"
+    return f"{step} Press e to {edit}, or Enter to connect again.".lstrip()
 
 
 def ssh_target(node: Node) -> str:

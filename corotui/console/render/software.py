@@ -13,6 +13,7 @@ from corotui.console.render.layout import RenderContext, Row, StyledLine, faint,
 from corotui.console.render.progress import render_progress, render_steps
 from corotui.errors import RefusedError, UsageError
 from corotui.setup.source.build_user import USER
+from corotui.setup.source.oldest_release import release_for
 from corotui.setup.source.releases import (
     Release,
     end_of_fixes,
@@ -43,6 +44,11 @@ def running_work(state: WorkflowState) -> Progress | None:
 def is_choosing(state: WorkflowState) -> bool:
     """True unless an installation is running or has failed."""
     return bool(state.nodes) and running_work(state) is None and state.failed_install is None
+
+
+def works_with_pacemaker(state: WorkflowState) -> bool:
+    """False for corosync 1, with which the distributions' Pacemaker does not work."""
+    return release_for(state.facts, state.cluster.install).grammar > 1
 
 
 def offered_versions(state: WorkflowState) -> list[str]:
@@ -189,8 +195,8 @@ def _describe_build(state: WorkflowState) -> list[LabelledText]:
     releases = _releases(install)[::-1]
     corosync = releases[0]
     listed = [read_manifest().find(release.component, release.version) or release for release in releases]
-    warnings = filter(None, (end_of_fixes(corosync), known_vulnerabilities(listed)))
-    entries = [LabelledText("Risk", warning, "needs", glyph="needs") for warning in warnings]
+    warning = end_of_fixes(corosync) or known_vulnerabilities(listed)
+    entries = [LabelledText("Risk", warning, "needs", glyph="needs")] if warning else []
     entries += _describe_series(corosync)
     builds = format_list([release.label for release in releases])
     if state.nodes_to_install:

@@ -16,7 +16,7 @@ from corotui.console.wizard.head import PageQuestion
 MACHINES = "machines"
 CLUSTER = "cluster name"
 QUESTION = PageQuestion(
-    "Which machines will form the cluster?", "They need only sshd. Connecting changes nothing on them."
+    "Which machines will form the cluster?", "They need only sshd. Nothing is installed until you approve it."
 )
 _MIN_TABLE = 8  # lines that the form leaves for the table below it
 _HINTS = {MACHINES: "10.0.0.[11-13], db1 db2, or paste", **SSH_HINTS}

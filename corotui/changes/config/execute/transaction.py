@@ -247,7 +247,8 @@ async def _end_healthy(run: RolloutRun, ring: Ring) -> Outcome:
             await wait_for_planned_placement(run)
     await remove_from_pacemaker(run, removed)
     run.end(RunState.DONE)
-    what = f"The cluster is quorate with {format_count(count, 'node')}.{describe_broken_links(ring)}"
+    state = "quorate" if ring.has_voted_quorum else "running"
+    what = f"The cluster is {state} with {format_count(count, 'node')}.{describe_broken_links(ring)}"
     return Outcome(RolloutStatus.DONE, what, ring=ring, generation=run.generation, overrun=await _outage_overrun(run))
 
 
