@@ -81,7 +81,7 @@ async def test_hint_is_listed_apart_and_is_no_problem() -> None:
 async def test_effect_compares_with_the_running_file_even_after_saving() -> None:
     async with editing(WITH_TOKEN, (120, 36), running=CONF) as ui:
         effect = panel(ui, "Effect")
-        assert "running new token 3650 ms 5650 ms dead node 8.0 s 12.4 s" in effect
+        assert "running new real token 3650 ms 5650 ms dead node 8.0 s 12.4 s" in effect
         assert "token: unset → 5000" in effect
         assert "needs a reload" in effect
         assert "10 +    token: 5000" in ui.text
@@ -94,7 +94,7 @@ async def test_effect_compares_with_the_running_file_even_after_saving() -> None
 async def test_new_cluster_shows_all_figures_and_no_running_column() -> None:
     async with editing() as ui:
         assert panel(ui, "Effect") == (
-            "Effect token 3650 ms dead node 8.0 s may fail 1 node quorum 2 of 3 transport knet encrypted yes "
+            "Effect real token 3650 ms dead node 8.0 s may fail 1 node quorum 2 of 3 transport knet encrypted yes "
             "link down 2.7 s membership ~2 s"
         )
 
@@ -103,7 +103,7 @@ async def test_unparsable_text_dims_the_last_valid_values() -> None:
     async with editing(WITH_TOKEN, (120, 36)) as ui:
         await go_to(ui, "}")
         await ui.press("backspace")
-        assert "last valid values token 5650 ms" in panel(ui, "Effect")
+        assert "last valid values real token 5650 ms" in panel(ui, "Effect")
         assert "quorum 2 of 3" in panel(ui, "Effect")
         dim = ui.app.style_context.palette.styles["context"].color
         styles = [segment.style for line in ui.app.frame() for segment in line if "5650 ms" in segment.text]
@@ -119,7 +119,7 @@ async def test_file_on_one_line_never_shows_default_values() -> None:
     async with editing() as ui:
         ui.app.post_message(events.Paste(one_line))
         await ui.settle()
-        assert "last valid values token 3650 ms" in panel(ui, "Effect")
+        assert "last valid values real token 3650 ms" in panel(ui, "Effect")
 
 
 async def test_squeezed_panels_can_be_read_in_full() -> None:
@@ -143,10 +143,10 @@ async def test_text_is_drawn_again_after_a_change_of_the_theme_or_of_a_mark() ->
         return {segment.style.bgcolor for line in ui.app.frame() for segment in line if segment.text == "nodelist"}
 
     async with editing(CONF.replace(b"nodeid: 1", b"nodeid: 2"), (80, 40)) as ui:
-        assert "20✗" in ui.text
+        assert "15✗" in ui.text
         await go_to(ui, "nodeid")
         await ui.press("backspace", "1", "escape")
-        assert "20✗" not in ui.text
+        assert "15✗" not in ui.text
         dark = backgrounds()
         await ui.press("colon", *"theme light", "enter")
         assert backgrounds().isdisjoint(dark)

@@ -12,9 +12,11 @@ from corotui.conf.document import parse
 from corotui.console.activity_log import ActivityLog, render_entry_text, render_log
 from corotui.console.app import print_event
 from corotui.console.background import BackgroundTasks
-from corotui.console.panes import configuration, doctor
+from corotui.console.editor.differences import render_differences
+from corotui.console.panes import doctor
 from corotui.console.panes.rollout import nodes_by_conf
 from corotui.console.render import done, network, nodes, prerequisites, rollout, software
+from corotui.console.render.configuration import render_problems
 from corotui.console.render.details import render_node_details
 from corotui.console.render.grid import render_grid
 from corotui.console.render.header import render_header
@@ -73,8 +75,9 @@ def rows_of(state: WorkflowState) -> list[Row]:
         rows += render_grid(overview, context, lambda _: True)
     if state.conf is not None:
         conf = state.conf + b"\ntotem {\n    " + HOSTILE.encode("utf-8", "replace") + b": x\n}\n"
-        rows += configuration.render_diagnostics(check(parse(conf)), "f", context)
-        rows += configuration.render_differences(nodes_by_conf(state), conf, DEFAULT_RELEASE, context)
+        found = check(parse(conf))
+        rows += render_problems(found, found, None, context).rows
+        rows += render_differences(nodes_by_conf(state), conf, DEFAULT_RELEASE, context)
     return rows
 
 

@@ -241,20 +241,20 @@ async def test_failed_fix_keeps_its_error_on_screen() -> None:
 
 async def test_fix_key_fixes_only_the_selected_finding() -> None:
     async with console(console_states.lacking()) as ui:
-        await ui.press("down")
-        assert "f fix on node2" in ui.text
+        await ui.press("tab", "down")
+        assert "f fix on node2" in ui.text.lower()
         await ui.press("f", "y")
         assert ("fix", ("name-on-loopback",)) in ui.workflow.calls
 
 
 async def test_install_uses_the_chosen_method_after_confirmation() -> None:
     async with console(console_states.at(Step.SOFTWARE, console_states.discovered())) as ui:
-        await ui.press("down", "space")
+        await ui.press("down")
         assert ui.workflow.state.cluster.install.method is InstallMethod.SOURCE
-        assert "corosync 3.1.10, kronosnet 1.35, libqb 2.0.10" in ui.text
+        assert "corosync 3.1.10, kronosnet 1.35 and libqb 2.0.10" in ui.text
         await ui.press("c", "down", "enter")
         assert ui.workflow.state.cluster.install.version == "3.1.9"
-        assert "corosync 3.1.9, kronosnet 1.31, libqb 2.0.8" in ui.text
+        assert "corosync 3.1.9, kronosnet 1.31 and libqb 2.0.8" in ui.text
         assert known_vulnerabilities(releases_to_build(ui.workflow.state.cluster.install)[::-1])[:30] in ui.words
         await ui.press("u")
         assert ui.workflow.state.cluster.install.version == "3.1.10"
@@ -269,7 +269,7 @@ async def test_build_node_can_be_chosen_only_for_the_source_method() -> None:
         await ui.press("B")
         assert "only to the source method" in ui.words
         assert "set_install" not in ui.called
-        await ui.press("down", "space", "end", "B")
+        await ui.press("space", "tab", "tab", "end", "B")
         assert ui.workflow.state.cluster.install.build_node == "node3"
 
 
@@ -369,7 +369,7 @@ async def test_keyboard_shortcut_selects_another_node_as_the_source_of_the_authk
 
 async def test_escape_stops_a_running_operation() -> None:
     async with console(console_states.rolling()) as ui:
-        assert "Esc stop " in ui.text
+        assert "Esc Stop" in ui.text
         await ui.press("escape")
         assert "interrupt" in ui.called
         assert "next safe point" in ui.words
@@ -495,7 +495,7 @@ def names(ui: Console) -> list[str]:
 
 async def test_completed_rollout_clears_the_undo_stack() -> None:
     async with console(console_states.fresh()) as ui:
-        await ui.press("a", *"10.77.0.4", "tab", *"node4", "enter")
+        await ui.press("a", *"node4=10.77.0.4", "enter")
         assert "node4" in names(ui)
         ui.workflow.update(outcome=Outcome(RolloutStatus.DONE, "It is done."))
         await ui.press("u")
@@ -573,14 +573,14 @@ async def test_refused_restore_shows_the_refusal_without_a_prompt() -> None:
 
 async def test_form_keeps_values_when_the_focus_moves() -> None:
     async with console(console_states.empty()) as ui:
-        await ui.press("a", "up", *"jump1", "down", *"root@10.0.0.7")
+        await ui.press("a", "up", *"jump1", "down", *"10.0.0.7")
         assert "jump1" in ui.text
-        await ui.pilot.click(FormFields, offset=(20, 2))
+        await ui.pilot.click(FormFields, offset=(30, 1))
         await ui.press(*"a1")
-        await ui.pilot.click(FormFields, offset=(11, 2))
+        await ui.pilot.click(FormFields, offset=(13, 1))
         await ui.press("b", "enter")
         node = ui.workflow.state.cluster.nodes[0]
-        assert (node.name, node.host, node.ssh.user, node.ssh.jump) == ("ba1", "10.0.0.7", "root", "jump1")
+        assert (node.host, node.ssh.user, node.ssh.jump) == ("10.0.0.7", "ba1", "jump1")
 
 
 async def test_new_node_inherits_ssh_settings_of_the_last_node() -> None:
@@ -605,7 +605,7 @@ async def test_step_keeps_cursor_and_filter_while_hidden() -> None:
 
 async def test_filter_hides_other_items_until_escape() -> None:
     async with console(console_states.lacking()) as ui:
-        await ui.press("slash", *"127.0", "enter")
+        await ui.press("tab", "slash", *"127.0", "enter")
         assert console_states.LOOPBACK.what in ui.text
         assert "node1's firewall" not in ui.text
         await ui.press("escape")
@@ -640,7 +640,7 @@ async def test_log_can_be_enlarged_and_focused() -> None:
 async def test_copying_to_the_clipboard_also_saves_the_text_to_a_private_file(tmp_path: Path) -> None:
     (tmp_path / ".corotui").mkdir()
     async with console(replace(console_states.lacking(), directory=str(tmp_path))) as ui:
-        await ui.press("y")
+        await ui.press("tab", "y")
         assert "Sent the item" in ui.words
         kept = tmp_path / ".corotui" / "yanked.txt"
         assert "firewall drops UDP 5405" in kept.read_text()

@@ -78,7 +78,7 @@ _ALL = (
     _global("go-to-network", STEP_KEYS[Step.NETWORK]),
     _global("go-to-configuration", STEP_KEYS[Step.CONFIGURATION]),
     _global("go-to-rollout", STEP_KEYS[Step.ROLLOUT]),
-    _global("go-to-fencing", STEP_KEYS[Step.FENCING]),
+    _global("go-to-fencing", STEP_KEYS[Step.FENCING], "ring"),
     _global("actions", "full_stop"),
     _global("switch-pane", "tab"),
     _global("next-match", "n"),

@@ -155,7 +155,7 @@ class ConfigurationPane(WizardPage):
         (fix,) = self.with_own_keys([self._fix_key()])
         has_button = fix.action is not do_nothing and fix.disabled_reason in ("", UNSAVED_REASON)
         button = fix if has_button and not self._search.is_open else None
-        if button and current and current is not self.conf.diagnostics[-1]:  # the button is below the last problem
+        if button and current and current != self.conf.diagnostics[-1]:  # the button is below the last problem
             button = replace(button, label=f"line {current.line}: {button.label}")
         on_button = current if button and len(button.label) <= fix_label_width(size) else None
         problems = self._render_problems(self.conf.diagnostics, context, on_button)
@@ -164,7 +164,11 @@ class ConfigurationPane(WizardPage):
             wanted = typing_lines(size, has_problems=bool(self.conf.diagnostics) or not self.conf.data)
         if len(problems.rows) > problem_room(size, wanted):
             problems = self._render_problems([current] if current else [], context, on_button)
-        if not self.is_typing:
+        has_losses = current is not None and current.fix is not None and bool(current.fix.losses)
+        if self.is_typing and len(self.conf.diagnostics) > 1 and not has_losses:
+            if is_crowded(size, [wanted[0], len(problems.rows) + 1, wanted[2]]):
+                problems = self._render_problems([], context)  # one explanation would hide the other problems
+        elif not self.is_typing:
             wanted[1] = len(problems.rows) + (button is not None)
             if self._explained_option is None and is_crowded(size, wanted):
                 wanted[2] = 0
