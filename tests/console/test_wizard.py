@@ -259,6 +259,7 @@ async def test_last_page_does_not_call_a_cluster_with_a_problem_ready():
         assert "[Done]" in ui.text
         assert "is ready" not in ui.text
         assert "Problem" in ui.text
+        assert "May fail" not in ui.text
 
 
 async def test_approved_rollout_does_not_report_the_step_that_it_checks_again():

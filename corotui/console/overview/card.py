@@ -69,7 +69,7 @@ class Card(Panel):
         if reboot is not None:
             ring = replace(ring, findings=tuple(item for item in ring.findings if not is_explained(item, reboot)))
         causes = self._causes(ring, context.now)
-        self._last = render_first_service(state, context, is_readonly=self._session.readonly)
+        self._last = render_first_service(state, context, has_step=not self._session.readonly)
         # Until then, the findings only say that the set-up is not complete.
         is_new = service_stage(state, context.now) in (ServiceStage.NO_FENCING, ServiceStage.NO_ADDRESS)
         present = []

@@ -18,12 +18,18 @@ from corotui.workflow.state import Step, WorkflowState
 from corotui.workflow.step_status import open_step_before
 
 _QUESTIONS = {
-    ServiceStage.NO_FENCING: "The cluster is running. Will you set up fencing now?",
-    ServiceStage.NO_ADDRESS: "The cluster is running. Which address will clients use?",
-    ServiceStage.NOT_MOVED: "The address is up. Does it move to another node?",
-    ServiceStage.CHECKING: "The address has moved. Do the other nodes reach it?",
-    ServiceStage.NOT_REACHED: "The address has moved. Do the other nodes reach it?",
+    ServiceStage.NO_FENCING: PageQuestion(
+        "The cluster is running. Will you set up fencing now?", "Without a fence device, no service can start."
+    ),
+    ServiceStage.NO_ADDRESS: PageQuestion(
+        "The cluster is running. Which address will clients use?", "A floating address moves between the nodes."
+    ),
+    ServiceStage.NOT_MOVED: PageQuestion(
+        "The address is up. Does it move?", "A move to another node tests the set-up."
+    ),
 }
+"""The stages for which the question and the main button say all."""
+_CHECKING = (ServiceStage.CHECKING, ServiceStage.NOT_REACHED)
 
 
 class DonePane(WizardPage):
@@ -46,7 +52,9 @@ class DonePane(WizardPage):
             return PageQuestion("The cluster is not running yet.")
         stage = service_stage(state, self.style_context.now())
         if stage in _QUESTIONS:
-            return PageQuestion(_QUESTIONS[stage])
+            return _QUESTIONS[stage]
+        if stage in _CHECKING:
+            return PageQuestion("The address has moved. Do the other nodes reach it?")
         if overview.troubles:
             return PageQuestion("The cluster needs attention. The overview has the details.")
         return PageQuestion("The cluster is ready. What do you want to do next?")
@@ -59,7 +67,8 @@ class DonePane(WizardPage):
         overview = self.console.overview
         if not state.is_formed or overview is None:
             return context.note("This page will show what was built, and what may fail.")
-        step = render_first_service(state, context, is_readonly=self.console.readonly)
+        has_step = not self.console.readonly and service_stage(state, context.now) not in _QUESTIONS
+        step = render_first_service(state, context, has_step=has_step)
         return sections(step, render_built(state, overview.troubles, context))
 
     def evidence_title(self) -> str:
@@ -68,7 +77,7 @@ class DonePane(WizardPage):
     def render_evidence(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
         if not state.is_formed:
             return ()
-        return render_ring_picture(state.ring, context, self.evidence_height, is_changing=False)
+        return render_ring_picture(state.ring, None, context, self.evidence_height)
 
     def enter_key(self) -> KeyBinding:
         if not self.state.is_formed:

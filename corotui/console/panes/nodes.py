@@ -10,6 +10,7 @@ from corotui.cluster.model import Node
 from corotui.cluster.node_list import NodeList, without_link_addresses
 from corotui.cluster.phrasing import conjugate, format_list
 from corotui.console.changes import plan_join
+from corotui.console.dialogs.fields import FieldError
 from corotui.console.dialogs.node_form import EditNodeForm, NamesForm, describe_login_failure
 from corotui.console.gate import plan_and_confirm
 from corotui.console.keys import KeyBinding, do_nothing
@@ -118,7 +119,7 @@ class NodesPane(WizardPage):
     def render_rows(self, state: WorkflowState, context: RenderContext) -> list[Row]:
         if not self._has_new_values or state.busy:
             return render_nodes(state, context, has_form=set(self._added) == set(state.node_names))
-        if state.nodes and not self.form.fields.values[MACHINES]:
+        if state.nodes and not self.form.fields.values[MACHINES] and not self._login_error:
             return render_nodes(state, context)
         new = context.text(self._login_error, first=mark("needs")) if self._login_error else []
         has_others = not set(state.node_names) <= set(self._added)
@@ -257,7 +258,11 @@ class NodesPane(WizardPage):
 
     def _submit(self) -> None:
         """Connect to the form's machines. They replace those that the form has added before."""
-        listed = self.form.read()
+        try:
+            listed = self.form.read()
+        except FieldError as error:
+            self._login_error = error.what
+            return
         state = self.state
         if state.is_formed or (is_cluster_running(state.conf, state.facts) and not _is_draft(state)):
             self.start(self._propose_additions, listed, self.form.fields.values)

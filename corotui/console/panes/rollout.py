@@ -134,7 +134,7 @@ class RolloutPane(WizardPage):
         if progress is None and not has_succeeded(state):
             return ()
         ring = state.ring if state.is_formed else self._forming
-        rows = render_ring_picture(ring, context, self.evidence_height, is_changing=progress is not None)
+        rows = render_ring_picture(ring, progress, context, self.evidence_height)
         if progress is None:
             return rows
         room = self.evidence_height - len(rows) - 2  # a gap and the log's title

@@ -11,7 +11,7 @@ from corotui.console.render.layout import RenderContext, Row, StyleName
 from corotui.console.render.software import works_with_pacemaker
 from corotui.monitor.verdict.model import Trouble
 from corotui.setup.source.oldest_release import release_for
-from corotui.workflow.fencing_stage import FencingStage, fencing_stage
+from corotui.workflow.fencing_stage import FencingStage, fencing_stage, never_fenced_nodes
 from corotui.workflow.state import WorkflowState
 
 _FENCING = {
@@ -28,7 +28,7 @@ def render_built(state: WorkflowState, troubles: Sequence[Trouble], context: Ren
     entries = []
     for trouble in troubles:
         style: StyleName = "broken" if trouble.severity is Severity.ERROR else "needs"
-        entries.append(LabelledText("Problem", as_sentence(trouble.sentence), style, glyph=trouble.severity))
+        entries.append(LabelledText("Problem", trouble.sentence, style, glyph=trouble.severity))
     versions = sorted({facts.corosync.version for facts in state.facts.values() if facts.corosync.version})
     software = f"corosync {format_list(versions)}".strip()
     has_pacemaker = any(facts.pacemaker_running for facts in state.facts.values())
@@ -39,9 +39,13 @@ def render_built(state: WorkflowState, troubles: Sequence[Trouble], context: Ren
     networks = format_list([str(link.network) for link in state.conf_links.values()])
     protection = "encrypted" if effects.encrypted else "not encrypted"
     entries.append(LabelledText("Network", ", ".join(filter(None, (effects.transport, protection, networks)))))
-    entries.append(LabelledText("May fail", as_sentence(effects.may_fail_words.rstrip("."))))
-    entries.append(LabelledText("May fail", _describe_links(effects)))
-    if fencing := _FENCING.get(fencing_stage(state)):
+    if state.ring is not None and state.ring.healthy:  # otherwise a margin may be used up, as the picture shows
+        entries.append(LabelledText("May fail", as_sentence(effects.may_fail_words.rstrip("."))))
+        entries.append(LabelledText("May fail", _describe_links(effects)))
+    stage = fencing_stage(state)
+    if stage is FencingStage.UNCHECKED and state.review is not None and not never_fenced_nodes(state):
+        stage = FencingStage.PROVEN  # any change of the CIB outdates the check of the devices, but not that result
+    if fencing := _FENCING.get(stage):
         entries.append(LabelledText("Fencing", fencing))
     elif not has_pacemaker and works_with_pacemaker(state):
         entries.append(LabelledText("Services", "None. Pacemaker would start them, and move them after a failure."))

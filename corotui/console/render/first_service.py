@@ -7,7 +7,7 @@ from corotui.workflow.first_service import ServiceStage, first_address, service_
 from corotui.workflow.state import WorkflowState
 
 
-def render_first_service(state: WorkflowState, context: RenderContext, *, is_readonly: bool) -> list[Row]:
+def render_first_service(state: WorkflowState, context: RenderContext, *, has_step: bool) -> list[Row]:
     """Return the next step of a cluster whose first address is not tested yet, and the warning of a trial."""
     cib = monitored_cib(state)
     if cib is None:
@@ -17,7 +17,7 @@ def render_first_service(state: WorkflowState, context: RenderContext, *, is_rea
     if is_trial and state.cluster.install.pacemaker:
         text = "Fencing is off, so a service can run on two nodes. Press 7 before real use."
         warning = context.text(text, style="needs", first=mark("needs"))
-    return sections(warning, [] if is_readonly else _render_step(state, context))
+    return sections(warning, _render_step(state, context) if has_step else [])
 
 
 def _render_step(state: WorkflowState, context: RenderContext) -> list[Row]:

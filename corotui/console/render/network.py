@@ -75,7 +75,7 @@ def _render_cells(link: LinkProposal, number: int | None, state: WorkflowState) 
 def render_evidence(
     state: WorkflowState, selected: object, context: RenderContext, *, shows_names: bool = False
 ) -> list[Row]:
-    """Return the picture of the links and of the selected subnet, the test's findings, and that subnet's remarks.
+    """Return the picture of the links and of the selected subnet, the findings, that subnet's remarks, and each pair.
 
     Warnings about host names that corosync does not use are only counted, unless `shows_names` is true.
     """
@@ -86,14 +86,14 @@ def render_evidence(
     details = []
     if progress is not None and progress.kind is ProgressKind.PROBE and progress.running:
         details = render_progress(progress, context)
-    elif state.probe is not None and state.probe.causes:
+    elif state.probe is not None:
         details = render_probe(state.probe.observations, context)
     return sections(
         draw_links(state.node_names, used, others, state.probe, context),
         _render_findings(state, context, shows_names=shows_names),
         _render_bindnetaddr(state, context),
-        details,
         [] if link is None else _render_remarks(link, context, first=f"{link.network}: "),
+        details,
     )
 
 

@@ -19,7 +19,7 @@ from corotui.console.render.ring import as_planned
 from corotui.engine.approve.plan_text import PlanText, describe_plan
 from corotui.engine.nodes.new_nodes import ManualStep
 from corotui.engine.nodes.node_plan import NodePlan
-from corotui.engine.record.journal import COMMIT, LEAVE, TEST, UNDO, RunState
+from corotui.engine.record.journal import COMMIT, LEAVE, START, TEST, UNDO, RunState
 from corotui.engine.status import RolloutStatus
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.nodes import NodeCondition
@@ -266,12 +266,16 @@ def describe_changes(progress: Progress) -> str:
     return f"The new file is on all {len(nodes)} nodes."
 
 
-def render_ring_picture(ring: Ring | None, context: RenderContext, height: int, *, is_changing: bool) -> list[Row]:
-    """Return the picture of the ring. During a change, a node that is not a member yet is no failure."""
+def render_ring_picture(ring: Ring | None, change: Progress | None, context: RenderContext, height: int) -> list[Row]:
+    """Return the picture of the ring. During a `change`, a node that is not a member yet is no failure."""
     if ring is None or not ring.any_reachable:
         return context.note("Waiting for the nodes to report.")
     shape = ring_shape(ring)
-    if not is_changing:
+    if change is None:
         return [Row(line) for line in draw_ring(shape, context.width, height).lines]
-    planned = {node.name: "stopped" for node in shape.nodes if node.condition is NodeCondition.STOPPED}
+    starting = [node for node, cell in change.cells.get(START, {}).items() if cell.since is not None]
+    planned = {}
+    for node in shape.nodes:
+        if node.condition is NodeCondition.STOPPED:
+            planned[node.name] = "starting" if node.name in starting else "stopped"
     return [Row(as_planned(line)) for line in draw_ring(shape, context.width, height, Overlay(planned=planned)).lines]

@@ -16,6 +16,7 @@ from corotui.console.wizard.head import PageQuestion
 from corotui.workflow.next_action import NextAction, NextActionKind
 from corotui.workflow.state import WorkflowState
 
+_MIN_BOTH = 8  # lines of the page below which two panels would be little but borders
 _MIN_EVIDENCE = 6  # lines with the border
 
 
@@ -80,6 +81,8 @@ class WizardPage(StepPane):
         if not (self.display and self.last_size):
             return
         rows = self.render_evidence(self.state, self.context_for(self.last_size.width))
+        if self.last_size.height < _MIN_BOTH:
+            rows = ()
         if not rows and self.evidence.has_focus:
             self.take_focus()
         self.evidence.set_rows(rows)
