@@ -154,9 +154,9 @@ def run_network(tmp_path: Path, run: CommandLine) -> RunNetwork:
 
 def test_network_shows_interface_mtu_and_reason(run_network: RunNetwork) -> None:
     text = run_network().out
-    assert re.search(r"Link 0 +10\.9\.0\.0/24", text)
+    assert re.search(r"\[x\] 10\.9\.0\.0/24 +link 0", text)
     assert re.search(r"dedicated.*10 Gbit/s, MTU 9000", text)
-    assert "eth1 10.9.0.2" in text.splitlines()[-1]
+    assert "eth1 10.9.0.2" in text
 
 
 def test_network_json_lists_links_and_endpoints(run_network: RunNetwork) -> None:

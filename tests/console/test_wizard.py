@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from corotui.cluster.basis import SEEN
-from corotui.cluster.finding import Finding, Remedy, Severity
+from corotui.cluster.finding import RUNNING_CLUSTER, Finding, Remedy, Severity
 from corotui.cluster.model import Install, InstallMethod
 from corotui.conf.document import parse
 from corotui.console.dialogs.paths import complete_path
@@ -123,6 +123,15 @@ async def test_corrected_form_replaces_its_own_nodes_and_no_others():
         await ui.press("end", "e", "ctrl+u", *"right", "enter")
         assert ui.workflow.state.node_names == (*NAMES, "right")
         assert ui.called.count("discover") == 2
+
+
+async def test_error_of_a_connected_machine_is_not_pushed_out_of_view_by_the_form():
+    member = Finding(Severity.ERROR, RUNNING_CLUSTER, "node3 is in another cluster.", "node3", basis=SEEN)
+    async with console(states.empty()) as ui:
+        await ui.press("enter", *"node[1-3]", "enter")
+        await ui.become(replace(states.discovered(), findings_by_step={Step.NODES: (member,)}))
+        assert member.what in ui.text
+        assert "▌node3" in ui.text
 
 
 async def test_closed_form_keeps_what_was_typed():

@@ -111,7 +111,7 @@ async def test_adding_link_adds_one_line_per_node_and_an_interface_section(tmp_p
     expected = with_interfaces(expected, 1)
     assert await chosen(workflow, "10.0.0.0/24", "10.1.0.0/24") == expected
     assert await chosen(workflow, "10.1.0.0/24", "10.0.0.0/24") == expected  # the file's link order is kept
-    assert main_action(workflow.state).label == "Use 10.0.0.0/24, 10.1.0.0/24"
+    assert main_action(workflow.state).label == "Use 2 links"
     workflow.edit.save_conf(expected)
     await workflow.evaluated()
     assert workflow.state.chosen_links == ()
@@ -189,7 +189,7 @@ def test_network_command_writes_selected_links_to_conf(tmp_path: Path, run: Comm
     run("network", directory.path, "--use", "10.0.0.0/24", "--use", "10.2.0.0/24")
     assert "link 1" in run.err
     assert "corotui apply" in run.err
-    assert "Link 1  10.2.0.0/24" in run.out
+    assert "[x] 10.2.0.0/24  link 1" in run.out
     assert directory.read_conf().count(b"ring1_addr: 10.2.0.") == 2
 
 

@@ -114,6 +114,9 @@ class NodesPane(WizardPage):
         failed = tuple(node.name for node in state.nodes if node.failure is not None or node.name in blocked)
         if failed and failed != self._failed:
             self.row_list.select(failed[0])
+            if blocked and not self.is_typing and not self._has_new_values:
+                self._close_form()  # the login works, and the error above the table needs the lines
+                self.call_after_refresh(self.row_list.show_from, 0)
         self._failed = failed
 
     def render_rows(self, state: WorkflowState, context: RenderContext) -> list[Row]:
@@ -252,7 +255,8 @@ class NodesPane(WizardPage):
         self.form.fields.edit(MACHINES)
 
     def _close_form(self) -> None:
-        self.take_focus()
+        if self.is_typing:
+            self.take_focus()
         self.form.display = False
         self._added = ()
 
