@@ -237,3 +237,12 @@ def test_every_option_can_be_prepared_and_a_prepared_value_changes_nothing() -> 
             line = settings.line_of(prepared, option)
             assert line is not None, option.key
             assert not line.value or not diff_documents(document, prepared).changes, option.key
+
+
+async def test_low_page_shows_the_effect_in_the_lines_that_no_problem_needs() -> None:
+    async with editing(WITH_TOKEN, (80, 19), running=CONF) as ui:
+        await go_to(ui, "token")
+        assert "real token 3650 ms 5650 ms" in panel(ui, "Effect")
+        await ui.press("x")
+        assert "will not work" in panel(ui, "Problems")
+        assert "Effect" not in ui.text

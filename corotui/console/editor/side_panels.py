@@ -62,6 +62,14 @@ def share_lines(total: int, wanted: Sequence[int], order: Sequence[int]) -> list
     return lines
 
 
+def _low_page_heights(total: int, wanted: Sequence[int]) -> list[int]:
+    """Return the heights of the panels if not all fit. The effect has what the problems leave."""
+    effect = min(total - wanted[1] - 2 * BORDERS, wanted[0])
+    if effect < _LEAST[0]:
+        return [0, max(1, total), 0]
+    return [effect + BORDERS, total - effect - BORDERS, 0]
+
+
 class ProblemList(RowList):
     """A click does not take the focus from the text. Without problems, the arrow keys move through the text."""
 
@@ -123,7 +131,7 @@ class SidePanels(ConsolePart, Vertical):
         self.styles.width = size.width
         self.styles.height = size.height
         if size.height < _MIN_ALL:
-            heights = [0, max(1, size.height), 0]
+            heights = _low_page_heights(size.height, wanted)
         else:
             order = [2, 1, 0] if help_first else [1, 2, 0]
             focused = [index for index in (0, 2) if self._lists[index].has_focus]

@@ -87,7 +87,10 @@ class WizardPage(StepPane):
             self.take_focus()
         self.evidence.set_rows(rows)
         self.evidence_panel.show_title(self.evidence_title())
-        self.evidence_panel.set_height(self.evidence_height + BORDERS if rows else 0)
+        # Short evidence leaves its unused lines to an upper panel that needs them.
+        below_upper = self.last_size.height - self.wanted_lines - 2 * BORDERS
+        lines = min(self.evidence_height, max(len(rows), below_upper))
+        self.evidence_panel.set_height(lines + BORDERS if rows else 0)
 
     def on_row_list_moved(self) -> None:
         self.console.render_now()  # the evidence and the buttons follow the cursor

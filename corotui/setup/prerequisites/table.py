@@ -108,7 +108,7 @@ _PACKAGE_CODES = {
 }
 PACKAGES = "packages"
 PREREQUISITES = (
-    Prerequisite("system", _system, _SYSTEM_CODES, "The system's tools must respond. It also decides the packages."),
+    Prerequisite("system", _system, _SYSTEM_CODES, "corotui must be able to read the system, to choose its packages."),
     Prerequisite(
         "root access",
         _root,
