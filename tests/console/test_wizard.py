@@ -281,6 +281,21 @@ async def test_approved_rollout_does_not_report_the_step_that_it_checks_again():
         ui.workflow.gate.set()
 
 
+async def test_finished_rollout_does_not_offer_its_plan_again_while_the_nodes_are_read():
+    async with console(states.planned()) as ui:
+        ui.workflow.gate = asyncio.Event()
+        await ui.press("enter", "y")
+        await ui.until(lambda: ui.session.background.is_changing)
+        done = states.rolled_out()
+        ui.workflow.update(progress=done.progress, outcome=done.outcome, ring=done.ring)
+        await ui.until(lambda: "Reading the nodes again." in ui.text)
+        assert "Roll out" not in ui.text
+        assert "votes" in ui.text
+        ui.workflow.update(plan=None)
+        ui.workflow.gate.set()
+        await ui.until(lambda: "The rollout has succeeded." in ui.text)
+
+
 async def test_corosync_1_is_not_offered_pacemaker():
     old = states.discovered("1.4.2", running=40)
     async with console(states.at(Step.SOFTWARE, old)) as ui:

@@ -73,7 +73,7 @@ class RolloutPane(WizardPage):
 
     def ask(self, state: WorkflowState) -> PageQuestion:
         progress = state.progress_of(Step.ROLLOUT)
-        if progress is not None and progress.running:
+        if (progress is not None and progress.running) or self._ending_change is not None:
             return PageQuestion("The rollout is running.")
         if self._is_preparing:
             return PageQuestion("corotui is working on the nodes.")
@@ -97,6 +97,15 @@ class RolloutPane(WizardPage):
     def _running_change(self) -> Progress | None:
         progress = self.state.progress_of(Step.ROLLOUT)
         return progress if progress is not None and progress.running and self.state.reboot is None else None
+
+    @property
+    def _ending_change(self) -> Progress | None:
+        """The finished steps while the nodes are read again. Until then, the state has the plan that has just run."""
+        state = self.state
+        progress = state.progress_of(Step.ROLLOUT)
+        if progress is None or progress.running or progress.error or state.reboot is not None:
+            return None
+        return progress if self.console.background.is_changing and not has_succeeded(state) else None
 
     @property
     def wanted_lines(self) -> int:
@@ -131,7 +140,7 @@ class RolloutPane(WizardPage):
     def render_evidence(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
         """Return the ring while it changes and afterwards. Spare lines go to the log."""
         progress = self._running_change
-        if progress is None and not has_succeeded(state):
+        if progress is None and self._ending_change is None and not has_succeeded(state):
             return ()
         ring = state.ring if state.is_formed else self._forming
         rows = render_ring_picture(ring, progress, context, self.evidence_height)
@@ -141,7 +150,7 @@ class RolloutPane(WizardPage):
         return sections(rows, render_live_log(progress, self.console.activity_log.entries, room, context))
 
     def action(self) -> NextAction:
-        if self._is_preparing:
+        if self._is_preparing or self._ending_change is not None:
             return NextAction("", NextActionKind.NONE, reason="Wait until the work on the nodes has ended.")
         if has_succeeded(self.state):
             return NextAction("Continue" if self._was_set_up else "Overview", NextActionKind.NEXT)
@@ -166,6 +175,8 @@ class RolloutPane(WizardPage):
     def render_rows(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
         if self._is_preparing and state.needs_setup and not state.packages_to_install:
             return context.text("Checking the nodes and the links once more, before anything is changed.")
+        if progress := self._ending_change:
+            return sections(context.text("Reading the nodes again."), render_steps(progress, context))
         return render_rollout(state, context)
 
     def key_bindings(self, state: WorkflowState) -> Sequence[KeyBinding]:
