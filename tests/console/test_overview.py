@@ -156,11 +156,11 @@ async def test_actions_are_refused_in_readonly_mode_and_without_their_words() ->
 async def test_right_key_visits_every_screen() -> None:
     async with console(console_states.ring()) as ui:
         visited = []
-        for _ in range(11):
+        for _ in range(12):
             await ui.press("right")
             visited.append(ui.pane.heading or ui.step)
     steps = ["nodes", "prerequisites", "software", "network", "configuration", "rollout"]
-    assert visited == ["Ring", "Doctor", "Incidents", "Review", *steps, "Overview"]
+    assert visited == ["Ring", "Doctor", "Incidents", "Review", *steps, "Done", "Overview"]
 
 
 async def test_diagnosis_is_outdated_after_a_change_and_refreshes_once_the_cluster_is_stable() -> None:

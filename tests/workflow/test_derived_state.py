@@ -209,7 +209,7 @@ def test_source_install_plan_lists_nodes_where_installed_corosync_will_be_replac
 
 
 def test_main_action_of_network_step_selects_recommended_links() -> None:
-    assert main_action(at(Step.NETWORK)).label == "Use 10.77.0.0/24"
+    assert main_action(at(Step.NETWORK)).label == "Use 1 link"
     assert kind(at(Step.NETWORK, links=(link(recommended=False),))) == (NextActionKind.USE_LINKS, False)
     assert kind(at(Step.NETWORK, conf=b"x")) == (NextActionKind.NEXT, True)
 
