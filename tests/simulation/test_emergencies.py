@@ -180,8 +180,14 @@ def test_hold_on_the_newest_data_ends_before_a_start_promotes_another_node() -> 
 
 
 @pytest.mark.repetition
-def test_each_dead_node_has_its_own_step_although_a_stop_of_the_survivors_is_waiting() -> None:
-    assert follow_safely("four/dies:node1+node4,stopped:node2+node3").cluster.hosts("db")
+def test_each_dead_node_has_its_own_step_although_a_stop_of_the_survivors_is_waiting(tmp_path) -> None:
+    emergency = cause_emergency("four/dies:node1+node4,stopped:node2+node3", tmp_path)
+    refused = emergency.workstation.run("doctor", "--fix", "node-unclean", "--yes", accepts=True)
+    assert "can let Pacemaker finish its shutdown on node2 and node3" in refused.documents[-1]["what"]
+    emergency.workstation.accepts_unknown = True
+    emergency.follow_doctor()
+    assert not emergency.violations, emergency.describe()
+    assert emergency.cluster.hosts("db")
 
 
 @pytest.mark.repetition

@@ -115,6 +115,8 @@ class Workstation:
         self.next_request_fails = False
         self.breaks_query: Callable[[str, str], bool] = lambda node, name: False
         """Decides for each query, by its node and name, whether all its tools time out."""
+        self.accepts_unknown = False
+        """True if the operator who adds the flags that a plan needs also does so for an unknown impact."""
         self.approves_commands = True
         """True if the operator has approved each `ready`, `probe_command` and `rebuild` of the directory."""
         self._loop = VirtualLoop(cluster.clock)
@@ -224,7 +226,7 @@ class Workstation:
         take_shortcuts(patch)
 
     def _approve(self, accepts: bool, plan: ChangePlan, overrides: Overrides, *, prompted: bool) -> object:
-        if accepts and not plan.impact.is_unknown:
+        if accepts and (self.accepts_unknown or not plan.impact.is_unknown):
             overrides |= all_overrides(plan)
         approved = approve(plan, overrides, prompted=prompted)
         if accepts:
