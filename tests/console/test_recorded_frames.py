@@ -43,13 +43,14 @@ async def test_log_highlight_follows_new_entries() -> None:
 
 async def test_screen_behind_a_dialog_keeps_updating() -> None:
     async def drive(ui: RecordedConsole) -> None:
-        await ui.press("a")
+        await ui.press("enter")
+        assert isinstance(ui.app.screen, ConfirmDialog)
         assert "quorate" not in ui.terminal.screen.lines[0]
-        await ui.become(console_states.at(Step.NODES, console_states.ring()))
+        await ui.become(console_states.at(Step.ROLLOUT, console_states.ring()))
         assert "quorate" in ui.terminal.screen.lines[0]
-        assert "Add a node" in ui.terminal.screen.text
+        assert "n Cancel" in ui.terminal.screen.text
 
-    await run_recorded(console_states.at(Step.NODES, console_states.planned()), (80, 24), drive)
+    await run_recorded(console_states.planned(), (80, 24), drive)
 
 
 async def test_changes_hidden_by_a_dialog_appear_when_it_closes() -> None:

@@ -97,6 +97,7 @@ async def test_main_actions_lead_from_first_step_to_healthy_cluster(
         NextActionKind.DISCOVER,
         NextActionKind.NEXT,
         NextActionKind.NEXT,
+        NextActionKind.NEXT,
         NextActionKind.USE_LINKS,
         NextActionKind.SAVE_CONF,
         NextActionKind.APPLY,
