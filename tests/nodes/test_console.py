@@ -55,7 +55,7 @@ def test_setup_works_with_two_links_and_as_root(practice_factory: PracticeFactor
     nodes = practice_factory(bare=False, links=links, user=user)
     with terminal(str(nodes.directory)) as ui:
         press_enter_until_ring(ui)
-        assert f"link {links - 1}" in ui.screen.text
+        ui.wait_for(f"link {links - 1}")
     assert healthy(nodes.directory)["quorate"] is True
 
 
