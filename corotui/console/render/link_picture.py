@@ -47,13 +47,17 @@ def link_result(number: int, probe: ProbeReport | None) -> LinkResult:
         return LinkResult("done", "tested") if number in probe.tested_links else LinkResult("untested", "not tested")
     faulty: dict[str, str] = {}
     for cause in causes:  # the most severe first
-        glyph = "needs" if cause.symptom in _DEGRADED else "failed"
         names = [name for group in cause.region.groups for name in group]
-        faulty = dict.fromkeys([cause.node] if cause.node else names, glyph) | faulty
-    worst = "needs" if causes[0].symptom in _DEGRADED else "failed"
+        faulty = dict.fromkeys([cause.node] if cause.node else names, _glyph_of(cause.symptom)) | faulty
+    worst = _glyph_of(causes[0].symptom)
     # A fault that marks every node is drawn on the line instead.
     is_general = all(end.node in faulty for end in probe.observations.ends)
     return LinkResult(worst, "has a fault", {} if is_general else faulty)
+
+
+def _glyph_of(symptom: Symptom) -> str:
+    """A link that still carries traffic gets a warning instead of a failure."""
+    return "needs" if symptom in _DEGRADED else "failed"
 
 
 class _Bus(NamedTuple):
@@ -151,6 +155,11 @@ def _draw_line(nodes: Sequence[str], bus: _Bus, column: int, *, is_last: bool) -
             parts.append(StyledLine(mark(bus.result.faulty[name]).pieces[0]))
         else:
             parts.append(StyledLine((strokes[1] if name in bus.ends else strokes[0], style)))
-        length = 1 if is_last and name == nodes[-1] else column - 1 - _GAP * (name == nodes[-1])
+        if name != nodes[-1]:
+            length = column - 1
+        elif is_last:
+            length = 1  # the summary follows
+        else:
+            length = column - 1 - _GAP
         parts.append(StyledLine((strokes[0] * length, style)))
     return StyledLine(*parts)
