@@ -29,6 +29,7 @@ class Topic(StrEnum):
     LINKS = "links"
     QDEVICE = "qdevice"
     LOGS = "logs"
+    PATHS = "paths"
     ROUTES = "routes"
     QUEUES = "queues"
     NETWORK = "network"
@@ -63,6 +64,7 @@ _PHRASES = {
     Topic.LINKS: "the links",
     Topic.QDEVICE: "the quorum device",
     Topic.LOGS: "the logs",
+    Topic.PATHS: "the paths to the missing nodes",
     Topic.ROUTES: "the routes",
     Topic.QUEUES: "the network queues",
     Topic.NETWORK: "the network settings",

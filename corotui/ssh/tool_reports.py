@@ -67,19 +67,23 @@ def parse_failures(stderr: bytes, sentinel: str, *, is_secret: bool) -> dict[str
         if report[1] is None:
             continue
         tool = one_line(report[1].rpartition(b"/")[2], limit=60)
-        exit_code = int(report[2])
-        kind = _KINDS.get(exit_code, FailureKind.FAILED)
-        error = "" if is_secret else error_line(bounded_text(printed), tool)
-        if kind is FailureKind.MISSING and error and "not found" not in error:  # the loader misses a library
-            kind = FailureKind.FAILED
-        if exit_code == _SIGKILL_EXIT_CODE:  # what it has printed before is not the reason
-            error = "it was killed by SIGKILL, possibly for lack of memory"
         section = failures.setdefault(one_line(report[3], limit=60), {})
-        section.setdefault(tool, ToolFailure(tool, kind, exit_code, error if kind is FailureKind.FAILED else ""))
+        section.setdefault(tool, tool_failure(tool, int(report[2]), "" if is_secret else bounded_text(printed)))
         count += 1
         if count == _MAX_FAILURES:
             break
     return {name: tuple(by_tool.values()) for name, by_tool in failures.items()}
+
+
+def tool_failure(tool: str, exit_code: int, printed: str) -> ToolFailure:
+    """Return how a tool that gave no answer has failed."""
+    kind = _KINDS.get(exit_code, FailureKind.FAILED)
+    error = error_line(printed, tool)
+    if kind is FailureKind.MISSING and error and "not found" not in error:  # the loader misses a library
+        kind = FailureKind.FAILED
+    if exit_code == _SIGKILL_EXIT_CODE:  # what it has printed before is not the reason
+        error = "it was killed by SIGKILL, possibly for lack of memory"
+    return ToolFailure(tool, kind, exit_code, error if kind is FailureKind.FAILED else "")
 
 
 def error_line(printed: str, tool: str) -> str:

@@ -3,13 +3,16 @@
 from collections.abc import Sequence
 from enum import Enum, auto
 
+from corotui.cluster.gap_log import note_gaps
+from corotui.cluster.gaps import FailureKind, QueryGap, ToolFailure, Topic
 from corotui.cluster.reading import Unread
-from corotui.cluster.text import lines_of, one_line
+from corotui.cluster.text import lines_of
 from corotui.patterns import regex
 from corotui.ssh.remote_script import RemoteScript
-from corotui.ssh.shell import TIMEOUT_EXIT_CODE, Shell
+from corotui.ssh.shell import Shell
+from corotui.ssh.tool_reports import tool_failure
 
-_NOT_INSTALLED = 127
+_CUT_OFF = ToolFailure("ping", FailureKind.CUT_OFF)
 # Prints "ADDRESS EXIT_CODE OUTPUT". One write for each address keeps the parallel lines apart.
 _SCRIPT = RemoteScript(
     r"""
@@ -42,17 +45,26 @@ class PingResult(Enum):
 
 
 async def ping_from(shell: Shell, addresses: Sequence[str]) -> dict[str, PingResult | Unread]:
-    """Return the result for each address. Raises the errors of `Shell.run`."""
+    """Return the result for each address, and note a failed ping as a gap. Raises the errors of `Shell.run`."""
     done = await _SCRIPT.run(shell, *addresses)
-    results: dict[str, PingResult | Unread] = dict.fromkeys(addresses, Unread("the query was cut off"))
+    runs: dict[str, PingResult | ToolFailure] = dict.fromkeys(addresses, _CUT_OFF)
     for line in lines_of(done.text):
         match = _RESULT.fullmatch(line)
-        if match is not None and match[1] in results:
-            results[match[1]] = read_ping(int(match[2]), match[3] or "")
+        if match is not None and match[1] in runs:
+            runs[match[1]] = read_ping(int(match[2]), match[3] or "")
+    results: dict[str, PingResult | Unread] = {}
+    gaps = []
+    for address, run in runs.items():
+        if isinstance(run, ToolFailure):
+            results[address] = Unread(run.full_clause)
+            gaps.append(QueryGap(shell.node, Topic.PATHS, run))
+        else:
+            results[address] = run
+    note_gaps(shell.node, _SCRIPT.name, gaps)
     return results
 
 
-def read_ping(exit_code: int | None, output: str) -> PingResult | Unread:
+def read_ping(exit_code: int | None, output: str) -> PingResult | ToolFailure:
     """Return what one run of ping shows, in the C locale.
 
     The exit code is not enough. iputils exits with 1 if only one of two packets is answered (ping(8)), and BusyBox
@@ -63,10 +75,8 @@ def read_ping(exit_code: int | None, output: str) -> PingResult | Unread:
         return PingResult.ANSWERED
     if counts is not None and int(counts[1]) > 0 and exit_code == 1:
         return PingResult.SILENT
-    if exit_code == _NOT_INSTALLED and not output.strip():  # otherwise the loader misses a library
-        return Unread("ping is not installed")
-    if exit_code == TIMEOUT_EXIT_CODE:
-        return Unread("ping timed out")
+    if exit_code is None:
+        return _CUT_OFF
     if _NO_ROUTE.search(output):
         return PingResult.NO_ROUTE
-    return Unread(one_line(output.strip(), limit=120) or f"ping exited with {exit_code} and printed nothing")
+    return tool_failure("ping", exit_code, output)

@@ -7,6 +7,8 @@ from pathlib import Path
 import pytest
 
 import corotui
+from corotui.cluster.gap_log import GapLog, noting_gaps
+from corotui.cluster.gaps import FailureKind
 from corotui.cluster.reading import Unread
 from corotui.diagnosis.doctor.collect.life_probes import probe_missing
 from corotui.errors import AuthenticationError, NodeUnreachableError
@@ -153,6 +155,28 @@ async def test_failed_ping_of_one_node_outweighs_silence_but_not_an_answer(failu
     answer = Reply(pings.ping_output(["192.0.2.2"], ["192.0.2.2"]))
     assert await state_after(["192.0.2.2"], UNANSWERED, failure) is LifeState.UNREAD
     assert await state_after(["192.0.2.2"], failure, answer) is LifeState.ALIVE
+
+
+@pytest.mark.parametrize(
+    ("reply", "kinds"),
+    [
+        (UNANSWERED, []),
+        (Reply(f"192.0.2.2 2 {pings.NO_ROUTE}\n".encode()), []),
+        (Reply(b"192.0.2.2 127\n"), [FailureKind.MISSING]),
+        (Reply(b"192.0.2.2 124\n"), [FailureKind.TIMED_OUT]),
+        (Reply(b"192.0.2.2 0\n"), [FailureKind.SILENT]),
+        (Reply(b"192.0.2.2 2 ping: socket: Operation not permitted\n"), [FailureKind.FAILED]),
+        (Reply(), [FailureKind.CUT_OFF]),
+    ],
+)
+async def test_failed_ping_is_a_gap_even_if_the_node_answers_ssh(reply: Reply, kinds: list[FailureKind]) -> None:
+    shells = Shells({"node1": FakeShell(lambda _: reply, "node1"), "node2": FakeShell(lambda _: Reply(), "node2")})
+    with noting_gaps(GapLog()) as log:
+        probes = await probe_missing({"node2": ["192.0.2.2"]}, shells, {}, None, 1.0)
+    assert probes["node2"].answers_ssh
+    assert [(gap.node, gap.failure.tool, gap.failure.kind) for gap in log.gaps] == [
+        ("node1", "ping", kind) for kind in kinds
+    ]
 
 
 async def test_link_without_a_route_does_not_count_if_another_link_was_pinged() -> None:
