@@ -19,6 +19,8 @@ from corotui.practice.lifecycle import load_running, nsenter_command
 
 _SENTINEL = re.compile(rb"corotui-[0-9a-f]{16}")
 _NEUTRAL_SENTINEL = b"corotui-" + b"0" * 16
+# The facts rightly report a stand-in for corosync as a second installation, which would refuse every set-up.
+_SECOND_INSTALLATION = re.compile(rb"^shadowed /var/tmp/sweep-.*\n", re.MULTILINE)
 _STAND_IN = Path(__file__).with_name("stand_in.sh")
 _PREPARE = """
 mkdir -p "$1/real" "$1/trace" "$1/clock" "$1/runs" && cd "$1" && cat >stand-in && chmod 755 stand-in
@@ -152,9 +154,10 @@ class SweptNode:
         done = subprocess.run(words, input=script, env=environment, capture_output=True, check=False)
         waited = sum(map(float, self.take_words(f"{run}.waits")))
         programs = frozenset(self.take_words(f"{run}.programs"))
+        stdout = _SECOND_INSTALLATION.sub(b"", done.stdout)
         if done.returncode < 0:
-            return Reply(None, done.stdout, done.stderr, request.timeout, programs)
-        return Reply(done.returncode, done.stdout, done.stderr, waited, programs)
+            return Reply(None, stdout, done.stderr, request.timeout, programs)
+        return Reply(done.returncode, stdout, done.stderr, waited, programs)
 
     def take_words(self, name: str) -> list[str]:
         path = self._path_on_host(name)
