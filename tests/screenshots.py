@@ -48,7 +48,7 @@ from corotui.monitor.overview.model import make_overview
 from corotui.practice.lifecycle import load_running
 from corotui.practice.model import BMC_USER, PracticeCluster
 from corotui.workflow.clusters import ClusterOverview
-from corotui.workflow.fencing_stage import FencingStage, fencing_stage
+from corotui.workflow.setup.fencing_stage import FencingStage, fencing_stage
 from corotui.workflow.state import WorkflowState
 from tests.support import console_states
 from tests.support.nodes.disasters import Site, open_site

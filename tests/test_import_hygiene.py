@@ -28,7 +28,7 @@ COMMON = (
     "terminal",
 )
 """The packages and modules that every command may import."""
-LOGS = ("stack.logs", "stack.messages")
+LOGS = ("logs",)
 LOCAL_TOOLS = (
     "ssh.commands",
     "ssh.timeouts",
@@ -47,7 +47,8 @@ CIB = (
     "stack.pacemaker",
     "diagnosis.review",
     "monitor",
-    "diagnosis.resets",
+    "resets",
+    "past",
 )
 OFFLINE_COMMANDS = {
     "--help": (),
@@ -57,7 +58,7 @@ OFFLINE_COMMANDS = {
     "completion bash": (),
     "conf check CONF": (),
     "conf set CONF totem.token 5000": ("directory",),
-    "explain LOG": (*LOGS, "diagnosis.doctor", "monitor.json_form", "setup.source.releases"),
+    "explain LOG": (*LOGS, "diagnosis.doctor", "setup.source.releases"),
     "why --from LOG": (
         *LOGS,
         "diagnosis.incidents",
@@ -69,10 +70,11 @@ OFFLINE_COMMANDS = {
         "stack.pacemaker.input_changes",
         "stack.pacemaker.values",
         "monitor.events.kinds",
-        "monitor.json_form",
+        "past",
+        "views.incidents",
         "monitor.stability",
     ),
-    "review --from CONF": (*CIB, "stack.logs", "setup.network.shared_interfaces", "setup.prerequisites.pacemaker"),
+    "review --from CONF": (*CIB, "logs", "setup.network.shared_interfaces", "setup.prerequisites.pacemaker"),
     "doctor --from LOG": (
         *CIB,
         *LOGS,
@@ -153,7 +155,7 @@ def test_first_screen_imports_no_planner_or_connection(pane: str) -> None:
 
 def test_status_imports_no_history_no_discovery_and_no_parser_of_failures() -> None:
     loaded = modules_after("import corotui.cli.commands.status, corotui.workflow.status")
-    later = ("monitor.history.store", "stack.logs.failure_logs", "stack.messages", "workflow.discovery")
+    later = ("monitor.history.store", "logs.errors.failure_logs", "logs.messages.dictionary", "workflow.discovery")
     assert [name for name in later if f"corotui.{name}" in loaded] == []
 
 
@@ -177,5 +179,5 @@ asyncio.run(verify(types.SimpleNamespace(prompted=False), None))
         if source.exists():
             missing |= set(re.findall(r"^lazy from (corotui\S*)", source.read_text(), re.MULTILINE)) - loaded
     assert missing == set()
-    assert "corotui.workflow.recovery" in loaded
+    assert "corotui.workflow.changes.recovery" in loaded
     assert "textual" not in loaded

@@ -35,7 +35,7 @@ def test_modules_share_code_only_through_the_support_package() -> None:
 def test_package_has_no_import_cycles() -> None:
     graph = imports(SOURCE)
     assert "corotui.errors" in graph["corotui.directory.directory"]
-    assert "corotui.workflow.rollout" in graph["corotui.workflow.workflow"]  # a lazy import
+    assert "corotui.workflow.changes.rollout" in graph["corotui.workflow.workflow"]  # a lazy import
     assert cycles(graph) == []
     assert cycles({"a": {"b"}, "b": {"c"}, "c": {"b", "d"}, "d": set()}) == [["b", "c"]]
 
@@ -56,7 +56,7 @@ def test_only_the_prediction_creates_an_impact() -> None:
 
 def test_only_the_engine_locks_nodes_and_begins_runs() -> None:
     """A change of the quorum device contains rollouts, and also locks the qnetd host."""
-    expected = {"engine/change.py", "engine/record/recorder.py", "workflow/qdevice.py"}
+    expected = {"engine/change.py", "engine/record/recorder.py", "workflow/changes/qdevice.py"}
     assert files_with(r"with lock_nodes\(|journal\.(begin|resume|take_over)\(") == expected
 
 
@@ -73,10 +73,10 @@ def test_no_new_parser_takes_the_text_of_a_failed_query() -> None:
     assert files_with(r"\btext_seen\b") == {
         "changes/config/inventory.py",
         "changes/reboot/version_query.py",
-        "diagnosis/doctor/saved/ended_problems.py",
         "diagnosis/doctor/collect/injected_fault.py",
         "diagnosis/doctor/collect/network_state.py",
         "diagnosis/doctor/collect/pacemaker.py",
+        "diagnosis/doctor/saved/ended_problems.py",
         "diagnosis/doctor/saved/text_parts.py",
         "diagnosis/resets/proxmox.py",
         "diagnosis/resets/query.py",

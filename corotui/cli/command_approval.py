@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from corotui.cli.output import Output
 from corotui.cli.prompts import confirm
 from corotui.cluster.operator_commands import OperatorCommand
-from corotui.workflow.command_approvals import CommandApprovals, require_shown_whole
+from corotui.workflow.changes.command_approvals import CommandApprovals, require_shown_whole
 
 
 async def approve_commands(

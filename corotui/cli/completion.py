@@ -15,8 +15,8 @@ from corotui.cluster.model import name_fault
 from corotui.errors import FileError, UsageError
 lazy from corotui.conf import options
 lazy from corotui.directory.files import read_toml
+lazy from corotui.logs.messages.glossary import load_finding_codes, load_glossary
 lazy from corotui.practice.faults import FAULTS
-lazy from corotui.stack.messages.glossary import load_finding_codes, load_glossary
 
 Candidate = tuple[str, str]
 """A shell completion and its description. The values ":file" and ":directory" make the shell complete paths itself."""

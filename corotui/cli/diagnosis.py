@@ -33,7 +33,7 @@ from corotui.monitor.pacemaker_checks.codes import DISABLED
 from corotui.monitor.verdict.decide import saved_verdict
 from corotui.monitor.verdict.model import Verdict
 lazy from corotui.diagnosis.log_context.result import LogExcerpt
-lazy from corotui.stack.logs.unread_lines import UnreadLines
+lazy from corotui.logs.errors.unread_lines import UnreadLines
 
 _NO_PROBLEM = (DISABLED, PEERS_NOT_CHECKED, PROBLEMS_ENDED)
 _UNPROVEN = "No failure was recognized, but the input does not prove that there is none."

@@ -19,7 +19,7 @@ from corotui.cluster.finding import Finding, Remedy, in_brief, without_own_comma
 from corotui.diagnosis.doctor.checks.shared.remedies import with_related_fixes
 from corotui.engine.outcome import Outcome
 from corotui.errors import RefusedError, UsageError
-from corotui.workflow.fix_plan import FixPlan, beside_plan, runnable_remedies
+from corotui.workflow.changes.fix_plan import FixPlan, beside_plan, runnable_remedies
 from corotui.workflow.workflow import Workflow
 
 

@@ -32,7 +32,7 @@ from corotui.engine.outcome import Outcome
 from corotui.engine.requests import KeyChoice, PlanOptions
 from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError, PlanChangedError, RefusedError, is_known_error, known_errors
-from corotui.workflow.command_approvals import refuse_unapproved
+from corotui.workflow.changes.command_approvals import refuse_unapproved
 from corotui.workflow.workflow import Workflow
 
 PROCEED = "Run this plan?"

@@ -9,15 +9,15 @@ from corotui.cli.incident_text import full_answer, short_answer
 from corotui.cli.new_lines import new_lines_json, new_lines_text, reported_lines
 from corotui.cli.output import Output
 from corotui.cluster.phrasing import format_datetime, format_list
-from corotui.diagnosis.incidents.coverage_text import has_unread_lines
 from corotui.diagnosis.incidents.model import Incident, IncidentKind, IncidentReport
 from corotui.diagnosis.incidents.present import Present
-from corotui.diagnosis.incidents.report_file import CONTENTS, write_report
 from corotui.diagnosis.incidents.selection import NEAR, Question, Selection, select, with_recent
-from corotui.diagnosis.incidents.selection_json import selection_document
-from corotui.diagnosis.incidents.selection_text import saved_lead_text
+from corotui.diagnosis.incidents.text.coverage import has_unread_lines
+from corotui.diagnosis.incidents.text.selection import saved_lead_text
 from corotui.errors import UsageError
-from corotui.stack.logs.past_times import parse_period
+from corotui.logs.past_times import parse_period
+from corotui.views.incidents.report_file import CONTENTS, write_report
+from corotui.views.incidents.selection_json import selection_document
 lazy from corotui.diagnosis.log_context.result import LogExcerpt
 
 _MAX_REPLAYED = 3

@@ -10,12 +10,13 @@ from corotui.cli.output import Output
 from corotui.cli.prose import Prose, wrap_prose
 from corotui.cluster.phrasing import format_count, format_datetime, format_list
 from corotui.cluster.redaction import redact
-from corotui.diagnosis.incidents import text
-from corotui.diagnosis.incidents.coverage_text import coverage_text
-from corotui.diagnosis.incidents.downtime_text import link_failures_text
-from corotui.diagnosis.incidents.listing import counts_text, list_incidents, row_headlines
-from corotui.diagnosis.incidents.model import Downtime, FenceOutcome, Fencing, Incident, IncidentReport, Overlap
-from corotui.diagnosis.incidents.presentation import (
+from corotui.diagnosis.incidents.model import Incident, IncidentReport
+from corotui.diagnosis.incidents.selection import Selection
+from corotui.diagnosis.incidents.text import incident as text
+from corotui.diagnosis.incidents.text.coverage import coverage_text
+from corotui.diagnosis.incidents.text.downtimes import link_failures_text
+from corotui.diagnosis.incidents.text.listing import counts_text, list_incidents, row_headlines
+from corotui.diagnosis.incidents.text.presentation import (
     LINK_FAILURES,
     ROLE_LABELS,
     link_sentence,
@@ -24,10 +25,10 @@ from corotui.diagnosis.incidents.presentation import (
     silence_notes,
     start_text,
 )
-from corotui.diagnosis.incidents.selection import Selection
-from corotui.diagnosis.incidents.selection_text import lead_paragraphs, leading_link
-from corotui.diagnosis.incidents.time_text import format_tenths
-from corotui.stack.logs.model import LogEvent
+from corotui.diagnosis.incidents.text.selection import lead_paragraphs, leading_link
+from corotui.diagnosis.incidents.text.times import format_tenths
+from corotui.logs.model import LogEvent
+from corotui.past.statements import Downtime, FenceOutcome, Fencing, Overlap
 
 _MAX_LINKS = 30
 _SCREEN = 22  # lines; a hint on stderr and the shell's prompt follow

@@ -10,7 +10,7 @@ from corotui.cluster.destination import NodeEntry, format_destination
 from corotui.cluster.model import Node
 from corotui.cluster.node_list import parse_node_list
 from corotui.errors import UsageError
-from corotui.workflow.inventory import read_inventory
+from corotui.workflow.setup.inventory import read_inventory
 
 
 async def listed_nodes(

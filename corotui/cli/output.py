@@ -27,9 +27,9 @@ from corotui.cluster.gap_log import GapLog
 from corotui.cluster.gaps import describe_gaps
 from corotui.cluster.suggestions import NO_TARGET
 from corotui.cluster.text import display_width, outgoing_json, outgoing_line, outgoing_text, visible_bytes
-from corotui.console.render.layout import GLYPHS, RenderContext, StyledLine, to_ascii
 from corotui.errors import CorotuiError
 from corotui.terminal import STDIN
+from corotui.views.layout import GLYPHS, RenderContext, StyledLine, to_ascii
 
 VERSION = 1
 """The "schema" value of every JSON document. It increases when a JSON key is removed."""

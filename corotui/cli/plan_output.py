@@ -14,7 +14,7 @@ from corotui.cli.prose import Prose
 from corotui.cluster.text import lines_of
 from corotui.engine.approve.approval import gate_json, refusals_of
 from corotui.engine.approve.plan_text import PlanText, command_lines, describe_plan
-from corotui.workflow.fix_plan import FixPlan
+from corotui.workflow.changes.fix_plan import FixPlan
 
 
 def as_fix_plan(plan: Plan) -> FixPlan:

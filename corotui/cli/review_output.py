@@ -2,8 +2,8 @@
 
 from corotui.cli import exit_codes
 from corotui.cli.output import Output
-from corotui.console.render.review import describe_acknowledged, render_outcomes
 from corotui.diagnosis.review.model import Review
+from corotui.views.review import describe_acknowledged, render_outcomes
 
 
 def print_review(result: Review, out: Output) -> int:

@@ -6,10 +6,6 @@ from collections.abc import Sequence
 from corotui.cli.output import Output
 from corotui.cluster.phrasing import format_clock
 from corotui.cluster.text import lines_of
-from corotui.console.render.grid import render_folded_grid
-from corotui.console.render.layout import RenderContext, plain_text, sections
-from corotui.console.render.overview import render_nodes, render_stability
-from corotui.console.render.ring import render_membership, render_quorum_services
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.overview.failover import describe_failover
 from corotui.monitor.overview.model import Overview, make_overview
@@ -22,6 +18,10 @@ from corotui.monitor.services.coverage import (
 )
 from corotui.monitor.verdict.model import Verdict
 from corotui.stack.pacemaker.releases import describe_untested
+from corotui.views.grid import render_folded_grid
+from corotui.views.layout import RenderContext, plain_text, sections
+from corotui.views.overview import render_nodes, render_stability
+from corotui.views.ring import render_membership, render_quorum_services
 
 
 def print_ring(out: Output, cluster: str, ring: Ring, *, now: float, causes: Sequence[RingEvent] = ()) -> None:

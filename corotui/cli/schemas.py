@@ -7,19 +7,20 @@ from typing import Any
 from corotui.changes.failover_test.model import CaseProblem, CaseTimes, LoggedEvidence, NodeBoots, SkippedCase
 from corotui.cli.output import ANSWER_EVENTS, VERSION
 from corotui.cluster.gaps import QueryGap
-from corotui.diagnosis.incidents.json_form import schema_definitions
+from corotui.cluster.json_form import json_schema
 from corotui.diagnosis.review.model import PredictedFencing
 from corotui.engine.observe.hanging_writes import BlindPeriod
 from corotui.engine.observe.outages import MeasuredOutage, UnobservedPeriod
 from corotui.monitor.health import HealthKind, HealthProblem, HealthState
-from corotui.monitor.json_form import json_schema
 from corotui.monitor.model import DeviceView, NodeView, event_schema
 from corotui.monitor.services.check_result import ServiceCheckResult
-from corotui.monitor.stability.model import Disturbance, Period, Stability
+from corotui.past.periods import Period
+from corotui.past.ring.model import Disturbance, Stability
 from corotui.stack.facts.pmxcfs import Pmxcfs
 from corotui.stack.pacemaker.data_loss import DataImpact
 from corotui.stack.pacemaker.replica import Replica
 from corotui.stack.power.matrix import PowerCell
+from corotui.views.incidents.json_form import schema_definitions
 
 _DERIVED = (
     Replica,

@@ -126,7 +126,7 @@ def _head(password: str, public: str) -> str:
 @cache
 def _ordinary_text() -> str:
     """Return the words of the cluster's logs and of corotui's output, mainly the message dictionary, in lower case."""
-    tables = (Path(__file__).parents[1] / "stack/messages").glob("*.toml")
+    tables = (Path(__file__).parents[1] / "logs/messages").glob("*.toml")
     texts = [table.read_text("utf-8") for table in tables]
     return "\n".join([_COMMON_WORDS, *texts]).lower()
 

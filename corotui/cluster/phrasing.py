@@ -141,4 +141,4 @@ TIME_FORMS: Final = (
     "03:12 (most recent occurrence), 2h (2 hours ago; also s, m, d, w), yesterday, 2026-12-19, '2026-12-19 03:12' "
     "or a timestamp from a log"
 )
-"""The formats that `corotui.stack.logs.past_times` accepts, for help texts and errors."""
+"""The formats that `corotui.logs.past_times` accepts, for help texts and errors."""

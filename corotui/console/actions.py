@@ -24,8 +24,8 @@ from corotui.monitor.overview.nodes import NodeCondition, OverviewNode
 from corotui.stack.pacemaker.status import PacemakerStatus
 lazy from corotui.console.dialogs.move_form import MoveForm
 lazy from corotui.console.dialogs.palette import PaletteDialog
-lazy from corotui.console.render.grid import GridItem, render_cell
 lazy from corotui.monitor.overview.model import EMPTY_OVERVIEW, Overview
+lazy from corotui.views.grid import GridItem, render_cell
 
 USAGES = {
     "standby": ":standby NODE",

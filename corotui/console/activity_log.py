@@ -23,9 +23,9 @@ from corotui.cluster.events import (
 )
 from corotui.cluster.phrasing import format_age, format_clock, format_duration, format_list, format_node_names
 from corotui.cluster.text import lines_of
-from corotui.console.render.layout import LazyRow, RenderContext, Row, StyledLine, faint, mark, sections, spread
 from corotui.console.widgets import RowList
-lazy from corotui.stack.messages import explain_with_codes
+from corotui.views.layout import LazyRow, RenderContext, Row, StyledLine, faint, mark, sections, spread
+lazy from corotui.logs.messages.explain import explain_with_codes
 
 CAPACITY = 2000  # entries kept; the oldest output is dropped first
 SCRIPT_CAPACITY = 2_000_000  # characters; each automatic diagnosis adds scripts of many kilobytes

@@ -11,12 +11,12 @@ from corotui.cluster.model import InstallMethod
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.text import lines_of
 from corotui.console.gate import PlanDialog, plan_and_confirm
-from corotui.console.render.findings import remedy_title
 from corotui.console.session import Session
 from corotui.engine.requests import Request, ServiceRequest
 from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError, UsageError
 from corotui.strings import with_period
+from corotui.views.findings import remedy_title
 from corotui.workflow.state import FAILOVER_VIEW, Step
 lazy from corotui.changes.actions.model import ActionPlan
 lazy from corotui.changes.actions.requests import ActionRequest
@@ -30,10 +30,10 @@ lazy from corotui.engine.approve.approval import Approved
 lazy from corotui.engine.approve.plan_text import command_lines, describe_plan
 lazy from corotui.engine.approve.recovery_plan import RecoveryPlan
 lazy from corotui.engine.outcome import Outcome
-lazy from corotui.workflow.fix_plan import FixPlan, beside_plan
-lazy from corotui.workflow.qdevice import describe_device
-lazy from corotui.workflow.setup_errors import setup_notes
-lazy from corotui.workflow.software import install_obstacle
+lazy from corotui.workflow.changes.fix_plan import FixPlan, beside_plan
+lazy from corotui.workflow.changes.qdevice import describe_device
+lazy from corotui.workflow.setup.setup_errors import setup_notes
+lazy from corotui.workflow.setup.software import install_obstacle
 
 
 def can_move(plan: Plan) -> bool:

@@ -24,13 +24,6 @@ from corotui.console.help_topics import help_topic
 from corotui.console.keymap.actions import CLUSTER_LIST
 from corotui.console.keys import KeyBinding, changed_keys, default_key, with_own_keys
 from corotui.console.main_screen import MainScreen
-from corotui.console.render.clusters import (
-    cluster_names,
-    cluster_rows,
-    render_cluster_details,
-    short_path,
-    summary_line,
-)
 from corotui.console.search import Entry
 from corotui.console.session import Session
 from corotui.console.style import terminal_style
@@ -39,6 +32,13 @@ from corotui.console.terminal.pages import OpenCluster
 from corotui.console.widgets import CommandInput, HeaderBar, KeyHints, MessageBar, RowList
 from corotui.directory.known_clusters import known_clusters, remember_cluster, user_state_folder
 from corotui.errors import CorotuiError, HostKeyError, NodeUnreachableError
+from corotui.views.clusters import (
+    cluster_names,
+    cluster_rows,
+    render_cluster_details,
+    short_path,
+    summary_line,
+)
 lazy from corotui.console.dialogs.help import HelpDialog
 lazy from corotui.console.dialogs.node_form import NodeForm
 lazy from corotui.console.dialogs.palette import PaletteDialog

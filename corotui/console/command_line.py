@@ -25,9 +25,9 @@ lazy from corotui.console.actions import action_entries
 lazy from corotui.console.dialogs.manual import manual_dialog
 lazy from corotui.console.panes.configuration import ConfigurationPane
 lazy from corotui.console.panes.ring import RingPane
-lazy from corotui.console.render.grid import GridItem
-lazy from corotui.stack.logs.past_times import parse_past
-lazy from corotui.stack.messages.glossary import load_glossary
+lazy from corotui.logs.messages.glossary import load_glossary
+lazy from corotui.logs.past_times import parse_past
+lazy from corotui.views.grid import GridItem
 
 
 class CommandScreen(Protocol):

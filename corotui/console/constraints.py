@@ -8,8 +8,8 @@ from corotui.cluster.finding import Finding, PacemakerChange, Severity
 from corotui.console import changes
 from corotui.console.keys import KeyBinding, selection_scope
 from corotui.console.session import Session
-lazy from corotui.console.render.grid import GridItem, describe_leftovers
 lazy from corotui.stack.pacemaker.commands import command_remedy
+lazy from corotui.views.grid import GridItem, describe_leftovers
 
 
 def constraint_key(console: Session, selected: GridItem, refusal: str) -> KeyBinding:

@@ -10,9 +10,9 @@ from textual.widget import Widget
 from textual.widgets import Button
 
 from corotui.console.keys import NO_KEY, KeyBinding, display_key
-from corotui.console.render.layout import EMPTY_LINE, Row, StyledLine, StyleName
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import RowList
+from corotui.views.layout import EMPTY_LINE, Row, StyledLine, StyleName
 lazy from corotui.console.progress_bar import TotalBar
 
 BORDERS = 2

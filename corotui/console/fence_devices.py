@@ -15,7 +15,6 @@ from corotui.console.dialogs.fields import FormFields
 from corotui.console.dialogs.forms import Form
 from corotui.console.dialogs.palette import PaletteDialog
 from corotui.console.gate import PlanDialog, plan_and_confirm
-from corotui.console.render.fencing import render_advice
 from corotui.console.search import Entry
 from corotui.console.session import Session
 from corotui.engine.approve.approval import Approved, all_overrides, raise_refusals
@@ -24,7 +23,8 @@ from corotui.errors import RefusedError, UsageError
 from corotui.stack.pacemaker.cib import FenceDevice
 from corotui.stack.power.matrix import PowerMatrix, PowerReason
 from corotui.stack.power.metadata import is_agent_name
-from corotui.workflow.fencing_stage import fence_devices, monitored_cib
+from corotui.views.fencing import render_advice
+from corotui.workflow.setup.fencing_stage import fence_devices, monitored_cib
 
 _AGENT_WIDTH = 18
 _SUSPECTS = {

@@ -10,7 +10,7 @@ from corotui.console.gate import plan_and_confirm
 from corotui.console.keys import KeyBinding
 from corotui.console.session import Session
 from corotui.errors import RefusedError
-from corotui.workflow.first_service import ServiceStage, example_address, first_address, last_move, service_stage
+from corotui.workflow.setup.first_service import ServiceStage, example_address, first_address, last_move, service_stage
 from corotui.workflow.state import Step
 lazy from corotui.console.dialogs.fields import FormFields
 lazy from corotui.console.dialogs.forms import Form

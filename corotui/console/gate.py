@@ -24,7 +24,7 @@ lazy from corotui.engine.approve.approval import (
     raise_refusals,
 )
 lazy from corotui.engine.approve.plan_text import PlanText, command_lines, describe_plan
-lazy from corotui.workflow.command_approvals import require_shown_whole
+lazy from corotui.workflow.changes.command_approvals import require_shown_whole
 
 _NOTHING_TO_DO = "There is nothing to do."
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 from enum import Enum, IntEnum, auto
 
 from corotui.classes import dataclass
-from corotui.console.render.layout import StyledLine
+from corotui.views.layout import StyledLine
 
 MAX_HINTS = 7  # keys in the footer
 NO_KEY = "none"

@@ -10,16 +10,16 @@ from corotui.cluster.phrasing import excerpt
 from corotui.cluster.redaction import REDACTED, redact
 from corotui.cluster.short_names import short_name
 from corotui.console.keys import KeyBinding
-from corotui.console.render.findings import find_selected
 from corotui.console.session import READONLY_REASON, Session
 from corotui.console.terminal.app import ConsoleEndedError
 from corotui.diagnosis.log_context.focus import LogFocus
 from corotui.directory.files import os_error_text
 from corotui.errors import NodeUnreachableError, UsageError
 from corotui.monitor.model import RingEvent
-lazy from corotui.console.render.grid import GridItem
-lazy from corotui.console.render.ring import LinkItem
+from corotui.views.findings import find_selected
 lazy from corotui.diagnosis.doctor.log_focus import FocusFinder
+lazy from corotui.views.grid import GridItem
+lazy from corotui.views.ring import LinkItem
 
 _SSH_FAILED = 255
 _MAX_LOG = 1 << 20  # characters

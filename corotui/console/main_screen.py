@@ -36,9 +36,6 @@ from corotui.console.navigation import (
 from corotui.console.notice import Notice
 from corotui.console.panes.base import StepPane
 from corotui.console.reboot import stop_reboot
-from corotui.console.render.header import render_header
-from corotui.console.render.layout import RenderContext, StyledLine, plain_text
-from corotui.console.render.progress import describe_wait
 from corotui.console.session import READONLY_REASON, UNSAVED_REASON, Session
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.themes import THEME_NAMES, remember_theme
@@ -47,6 +44,9 @@ from corotui.console.widgets import CommandInput, HeaderBar, KeyHints, MessageBa
 from corotui.console.wizard.frame import WizardFrame
 from corotui.console.wizard.head import DONE_KEY
 from corotui.console.wizard.page import WizardPage
+from corotui.views.header import render_header
+from corotui.views.layout import RenderContext, StyledLine, plain_text
+from corotui.views.progress import describe_wait
 from corotui.workflow.state import FAILOVER_VIEW, Step, WorkflowState
 lazy from corotui.console.dialogs.action_menu import ActionMenu
 lazy from corotui.console.dialogs.help import HelpDialog

@@ -5,7 +5,7 @@ from typing import Literal, NamedTuple
 
 from corotui.cluster.suggestions import Screen
 from corotui.console.keys import NO_KEY, display_key
-from corotui.console.render.layout import StyledLine
+from corotui.views.layout import StyledLine
 from corotui.workflow.state import FAILOVER_VIEW, Step, WorkflowState
 
 ExtraPane = Literal["ring", "doctor", "incidents", "review", "details", "failover", "logs", "done"]

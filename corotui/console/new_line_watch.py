@@ -4,7 +4,7 @@ from dataclasses import replace
 from functools import partial
 
 from corotui.console.session import Session
-from corotui.stack.logs.quotes import JUST_BEFORE
+from corotui.logs.errors.quotes import JUST_BEFORE
 lazy from corotui.diagnosis.doctor.guidance import Diagnosis
 lazy from corotui.diagnosis.doctor.log_focus import diagnosis_focus
 lazy from corotui.diagnosis.log_context.focus import LogFocus

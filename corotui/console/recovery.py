@@ -5,10 +5,10 @@ from functools import partial
 from corotui.console import changes
 from corotui.console.dialogs.base import Sheet
 from corotui.console.gate import plan_and_confirm
-from corotui.console.render.layout import RenderContext, Row, sections
 from corotui.console.session import Session
+from corotui.views.layout import RenderContext, Row, sections
 from corotui.workflow.state import WorkflowState
-lazy from corotui.console.render.reboot import render_interruption
+lazy from corotui.views.reboot import render_interruption
 
 _OUTPUT_LINES = 8
 _KEYS = {"c": "continue", "x": "undo", "F": "forget"}

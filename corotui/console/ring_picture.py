@@ -11,12 +11,12 @@ from textual.strip import Strip
 from textual.widget import Widget
 
 from corotui.console.controls import BORDERS, Panel
-from corotui.console.render.layout import BLANK, EMPTY_LINE, StyledLine, StyleName
-from corotui.console.render.picture.parts import NO_OVERLAY, Overlay, Picture
 from corotui.console.terminal.app import ConsolePart
-lazy from corotui.console.render.picture.draw import draw_ring
-lazy from corotui.console.render.ring import LinkItem
+from corotui.views.layout import BLANK, EMPTY_LINE, StyledLine, StyleName
+from corotui.views.picture.parts import NO_OVERLAY, Overlay, Picture
 lazy from corotui.monitor.ring_shape import RingShape
+lazy from corotui.views.picture.draw import draw_ring
+lazy from corotui.views.ring import LinkItem
 
 MARGINS = 2
 """The cells that the widget leaves free, one on each side."""

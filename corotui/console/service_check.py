@@ -6,8 +6,8 @@ from corotui.console.keys import KeyBinding, do_nothing, selection_scope
 from corotui.console.session import Session
 from corotui.stack.pacemaker.services import PacemakerService
 lazy from corotui.console.dialogs.check_form import CheckForm
-lazy from corotui.console.render.grid import GridItem
 lazy from corotui.monitor.services.check_examples import example_for
+lazy from corotui.views.grid import GridItem
 
 
 def check_key(console: Session, selected: object) -> KeyBinding:

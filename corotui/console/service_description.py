@@ -6,15 +6,15 @@ from functools import partial
 
 from corotui.cluster.phrasing import format_clock
 from corotui.cluster.reading import Unread
-from corotui.console.render.details import NOT_DESCRIBED, DescribedParts
-from corotui.console.render.grid import GridItem
-from corotui.console.render.layout import RenderContext, mark
 from corotui.console.session import Session
 from corotui.errors import CorotuiError
 from corotui.monitor.overview.details import resources_of
 from corotui.stack.pacemaker.resource import Resource
-lazy from corotui.console.render.description import render_definition, render_differences, render_values
+from corotui.views.details import NOT_DESCRIBED, DescribedParts
+from corotui.views.grid import GridItem
+from corotui.views.layout import RenderContext, mark
 lazy from corotui.diagnosis.description.query import Description
+lazy from corotui.views.description import render_definition, render_differences, render_values
 
 _DESCRIPTION = "description"
 _VALUES = "replication-values"

@@ -18,9 +18,9 @@ from corotui.classes import dataclass
 from corotui.cluster.suggestions import NO_TARGET, Screen, Target
 from corotui.console.keymap.reader import keymap_file, read_keymap
 from corotui.console.keys import Keymap
-from corotui.console.render.layout import Piece, RenderContext, StyledLine, to_ascii
 from corotui.console.themes import DARK, Palette, choose_palette, remembered_theme
 from corotui.errors import UsageError
+from corotui.views.layout import Piece, RenderContext, StyledLine, to_ascii
 
 CURSOR: Piece = ("▌", "accent")
 _to_text_style = cache(TextStyle.from_rich_style)  # a list converts the same few styles for every entry

@@ -17,10 +17,10 @@ from textual.color import Color
 from textual.theme import BUILTIN_THEMES, Theme
 
 from corotui.classes import dataclass
-from corotui.console.render.layout import StyleName
 from corotui.directory.files import make_folder, read_optional, replace_file
 from corotui.directory.known_clusters import user_state_folder
 from corotui.errors import CorotuiError
+from corotui.views.layout import StyleName
 
 
 @dataclass(frozen=True, slots=True, eq=False)  # compared by identity, because each theme has one instance

@@ -6,11 +6,11 @@ from textual import events
 
 from corotui.cluster.phrasing import format_count
 from corotui.console.controls import BORDERS, Panel
-from corotui.console.render.layout import RenderContext, Row
 from corotui.console.session import Session
 from corotui.console.widgets import RowList
 from corotui.monitor.model import Ring
-from corotui.monitor.stability.model import WEEK
+from corotui.past.ring.model import WEEK
+from corotui.views.layout import RenderContext, Row
 lazy from corotui.console.timeline_view import TimelineView
 
 

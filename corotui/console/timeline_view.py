@@ -7,24 +7,12 @@ from typing import Final
 
 from corotui.cluster.finding import MEMBER_MISSING, Severity
 from corotui.cluster.phrasing import format_clock
-from corotui.console.render.layout import EMPTY_LINE, RenderContext, Row, StyledLine, faint, mark
-from corotui.console.render.timeline import LABEL, render_legend, render_timeline, timeline_cells
 from corotui.console.session import Session
 from corotui.errors import CorotuiError, is_known_error
 from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.history.store import stored_past
 from corotui.monitor.links import LINK_DOWN
 from corotui.monitor.model import Ring, RingEvent
-from corotui.monitor.stability.merging import merged_past
-from corotui.monitor.stability.model import (
-    USUAL_TIMEOUT,
-    WEEK,
-    Disturbance,
-    DisturbanceCause,
-    DisturbanceKind,
-    Period,
-    RingPast,
-)
 from corotui.monitor.stability.observation import describe_observation
 from corotui.monitor.stability.text import describe_disturbance
 from corotui.monitor.stability.timeline import (
@@ -36,6 +24,11 @@ from corotui.monitor.stability.timeline import (
     make_timeline,
     with_present_faults,
 )
+from corotui.past.periods import Period
+from corotui.past.ring.merging import merged_past
+from corotui.past.ring.model import USUAL_TIMEOUT, WEEK, Disturbance, DisturbanceCause, DisturbanceKind, RingPast
+from corotui.views.layout import EMPTY_LINE, RenderContext, Row, StyledLine, faint, mark
+from corotui.views.timeline import LABEL, render_legend, render_timeline, timeline_cells
 
 _CHOICES: Final = {"fit": 0.0, "hour": 3600.0, "day": 86400.0, "week": WEEK}
 _RELOAD = 600.0  # seconds; in between, monitoring has all that the history adds

@@ -3,8 +3,8 @@
 import time
 
 from corotui.console.notice import READING_TIME
-from corotui.console.render.layout import EMPTY_LINE
 from corotui.console.terminal.app import ConsolePart
+from corotui.views.layout import EMPTY_LINE
 
 _FRAME_WIDTH = 4  # cells of the border and the padding
 _MAX_LINES = 2

@@ -13,7 +13,6 @@ from corotui.cluster.suggestions import NO_TARGET, with_program
 from corotui.console.help_topics import help_topic
 from corotui.console.main_screen import MainScreen
 from corotui.console.navigation import DONE
-from corotui.console.render.layout import RenderContext, Row, StyledLine, faint
 from corotui.console.session import READONLY_REASON, Session
 from corotui.console.widgets import RowList
 from corotui.engine.outcome import Outcome
@@ -21,8 +20,9 @@ from corotui.engine.status import RolloutStatus
 from corotui.practice import heal, inject
 from corotui.practice.instances import cluster_name_for_directory
 from corotui.practice.model import name_flag
+from corotui.views.layout import RenderContext, Row, StyledLine, faint
+from corotui.workflow.setup.step_status import step_status
 from corotui.workflow.state import Step, StepState, WorkflowState
-from corotui.workflow.step_status import step_status
 
 FAULT = "host-firewall"
 """The fault that the tour injects. See `corotui practice fault --list`."""

@@ -19,8 +19,8 @@ from textual.widget import Widget
 from textual.widgets import Input
 
 from corotui.console.keys import KeyBinding, choose_hints
-from corotui.console.render.layout import BLANK, EMPTY_LINE, Row, StyledLine, faint, mark
 from corotui.console.terminal.app import ConsolePart
+from corotui.views.layout import BLANK, EMPTY_LINE, Row, StyledLine, faint, mark
 
 
 class StatusLine(ConsolePart, Widget):

@@ -12,8 +12,6 @@ from corotui.cluster.finding import DECLARED_DEAD, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.conf.summary import ConfSummary
 from corotui.diagnosis.doctor.collect.life_probes import QnetdQuery, probe_missing, query_devices, query_qnetd_of
-from corotui.diagnosis.resets.consequences import StackRisk
-from corotui.diagnosis.resets.model import Stack
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.guard import CHECK_FAILED
 from corotui.engine.predict.assumptions import Assumptions
@@ -23,6 +21,8 @@ from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.pacemaker_checks.codes import WRITES_BLOCKED
 from corotui.monitor.pacemaker_checks.nodes import STILL_RUNNING_RISK
 from corotui.monitor.quorum_device.qnetd import QnetdReport
+from corotui.resets.consequences import StackRisk
+from corotui.resets.model import Stack
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.data_loss import DataImpact
 from corotui.stack.replication.postgresql import lacks_synchronous_standbys

@@ -14,8 +14,8 @@ from corotui.monitor.pacemaker_checks.codes import FAILED, FAILED_ONCE
 from corotui.monitor.pacemaker_checks.findings import PacemakerChecks
 from corotui.monitor.pacemaker_checks.running import is_failure_over
 from corotui.monitor.pacemaker_checks.view import brief_view
-from corotui.monitor.stability.model import Disturbance, DisturbanceKind, Stability
-from corotui.monitor.stability.recurrence import is_overdue
+from corotui.past.ring.model import Disturbance, DisturbanceKind, Stability
+from corotui.past.ring.recurrence import is_overdue
 from corotui.stack.pacemaker.cib import Cib
 
 _LASTING = (DisturbanceKind.ABSENCE, DisturbanceKind.LINK_FAILURE, DisturbanceKind.QUORUM_LOST)

@@ -15,7 +15,8 @@ from corotui.cluster.finding import MEMBER_MISSING, NODE_UNREACHABLE, Evidence, 
 from corotui.cluster.limits import MAX_LISTED, joined
 from corotui.cluster.text import parse_int
 from corotui.monitor.events.kinds import EventCause, EventFields, EventKind, LinkScope
-from corotui.monitor.model import LinkEnds, NodeView, Ring, RingEvent, responding_views
+from corotui.monitor.model import NodeView, Ring, RingEvent, responding_views
+from corotui.past.ring.model import LinkEnds
 
 LINK_DOWN = "link-down"
 """Finding code for links that are down."""

@@ -8,14 +8,14 @@ from typing import Any
 from corotui.classes import dataclass
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.gaps import QueryGap, Topic, has_read
+from corotui.cluster.json_form import TRANSIENT, json_key, json_schema, to_json_form
 from corotui.cluster.phrasing import format_list
 from corotui.monitor.changes.record import KnownChanges
 from corotui.monitor.changes.unfinished import UnfinishedChange
 from corotui.monitor.events.kinds import EventFields, EventKind, EventSource, Wording
 from corotui.monitor.events.text import current_wording
-from corotui.monitor.json_form import TRANSIENT, json_key, json_schema, to_json_form
 from corotui.monitor.services.check_result import CheckOutcome, ServiceCheckResult
-from corotui.monitor.stability.model import NodeLoad, Stability
+from corotui.past.ring.model import LinkEnds, NodeLoad, Stability
 from corotui.stack.facts.pmxcfs import Pmxcfs
 from corotui.stack.pacemaker.services import PacemakerService
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
@@ -23,9 +23,6 @@ lazy from corotui.monitor.expected import ExpectedRing
 lazy from corotui.monitor.proxmox.ha import HaStatus
 lazy from corotui.stack.pacemaker.cib import Cib
 lazy from corotui.stack.pacemaker.scheduler_output import SchedulerOutput
-
-LinkEnds = tuple[int, str, str]
-"""A link number and the names of the link's two nodes, in alphabetical order."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,7 +15,7 @@ from corotui.monitor import tools
 from corotui.monitor.changes.record import SECTION, parse_node_changes
 from corotui.monitor.expected import nodeid_from_ipv4
 from corotui.monitor.model import DeviceView, ErrorReason, LinkView, NodeView
-from corotui.monitor.stability.model import NodeLoad
+from corotui.past.ring.model import NodeLoad
 from corotui.patterns import regex
 from corotui.ssh.remote_script import MISSING_SECTION, OutputSection, describe_limits, text_seen
 from corotui.ssh.shell import TIMEOUT_EXIT_CODE

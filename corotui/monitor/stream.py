@@ -27,15 +27,15 @@ from corotui.cluster.events import Purpose
 from corotui.cluster.gaps import Topic, has_read
 from corotui.cluster.text import parse_int
 from corotui.errors import UNRESPONSIVE_ADVICE, CommandError, NodeUnreachableError
+from corotui.logs.kinds import LogKind
+from corotui.logs.recognize import grep_command, message_event
 from corotui.monitor.node_report import KnetCounters, NodeReport, knet_counters, make_view
 from corotui.monitor.query import fetch_report
-from corotui.monitor.stability.model import NodeLoad
+from corotui.past.ring.model import NodeLoad
 from corotui.patterns import regex
 from corotui.ssh.remote_script import read_script, reading_command, with_functions
 from corotui.ssh.shell import LineSession, Shell
 from corotui.ssh.timeouts import AnswerTimeout
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.recognize import grep_command, message_event
 
 HEARTBEAT_SECONDS: Final = 6
 """Seconds between two heartbeats from a node. The SSH keepalive would take longer to detect a failure."""

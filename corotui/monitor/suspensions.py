@@ -3,7 +3,7 @@
 from math import inf
 from typing import Final
 
-from corotui.monitor.stability.model import Period
+from corotui.past.periods import Period
 
 LONGEST_PAUSE: Final = 3.0
 """Seconds without a cluster state, beyond two polling intervals, after which monitoring counts as interrupted."""

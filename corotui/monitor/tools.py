@@ -64,17 +64,6 @@ def join_counts(values: Mapping[str, str], ids: Sequence[int]) -> tuple[int, ...
     return tuple(counts)
 
 
-def ring_sequence(ring_id: str) -> int | None:
-    """Return the sequence number of a ring ID, which grows with each membership; None for an unknown form.
-
-    The forms are "1.1a" (3.x, hexadecimal), "1/26" (2.x), "10.0.0.1:26" (in the log of 2.x) and "26" (1.4).
-    """
-    if match := RING_ID.fullmatch(ring_id):
-        return int(match[1], 16)
-    match = re.fullmatch(r"(?:[0-9A-Fa-f.:]{1,45}[/:])?(\d{1,20})", ring_id, re.ASCII)
-    return int(match[1]) if match else None
-
-
 _PAUSE = regex(r"^(stats\.schedmiss\.\d{1,3})\.timestamp$")
 _MILLISECONDS = regex(r"\d{1,9}(?:\.\d{1,9})?$")
 
@@ -138,8 +127,6 @@ class QuorumStatus:
     """The number of members, as printed above the table."""
 
 
-RING_ID = regex(r"[0-9a-f]{1,8}\.([0-9a-f]{1,16})")
-"""The ring ID format of 3.x: a node ID and a sequence number, both hexadecimal."""
 _FIELD = regex(r"^([A-Z][A-Za-z ]*):[ \t]*(.*)$")
 _MEMBER = regex(r"\s*(\d{1,10})\s+(\d{1,10})(?:\s+([A-Z]+,[A-Z]+,[A-Z]+|NR))?(?!\S)")
 _MEMBER_WITHOUT_VOTES = regex(r"\s*(\d{1,10})(?!\S)")

@@ -13,11 +13,11 @@ from corotui.engine.requests import PlanOptions
 from corotui.errors import RefusedError, UsageError
 from corotui.monitor.make_ready import make_ready
 from corotui.stack.facts.model import IpNetwork
-from corotui.workflow.link_selection import proposed_conf, require_usable
 from corotui.workflow.local_state import LocalState
-from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations
 from corotui.workflow.saved_session import SavedSession
+from corotui.workflow.setup.link_selection import proposed_conf, require_usable
+from corotui.workflow.setup.nodes import Nodes
 
 
 @dataclass

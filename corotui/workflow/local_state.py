@@ -16,8 +16,8 @@ lazy from corotui.changes.failover_test.record import has_unfinished_test
 lazy from corotui.directory.unsaved import UnsavedDirectory
 lazy from corotui.engine.record.generations import GenerationStore, describe_no_earlier_conf
 lazy from corotui.engine.record.journal import Journal, describe_lost_journal, interrupted_rollout
-lazy from corotui.workflow.findings import evaluate_state
-lazy from corotui.workflow.reboot_status import read_reboot_status
+lazy from corotui.workflow.changes.reboot_status import read_reboot_status
+lazy from corotui.workflow.setup.findings import evaluate_state
 
 
 class LocalState:

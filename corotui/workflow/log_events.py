@@ -24,7 +24,7 @@ from corotui.ssh.fanout import wait_for_event
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 lazy from corotui.diagnosis.incidents.cluster_events import logged_events
-lazy from corotui.diagnosis.incidents.live import collect_logs, seconds_ahead
+lazy from corotui.diagnosis.incidents.live.collect import collect_logs, seconds_ahead
 
 MAX_RING_EVENTS = 500
 """The number of cluster events that are kept in the state."""

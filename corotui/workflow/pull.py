@@ -20,14 +20,14 @@ from corotui.monitor.changes.outside import Nodelist, find_outside_changes, prev
 from corotui.ssh.file_scripts import sha256_of
 from corotui.stack.facts.gather import complete_conf, gather_facts
 from corotui.stack.facts.model import NodeFacts
-from corotui.workflow.earlier_files import Files, read_files
+from corotui.workflow.changes.earlier_files import Files, read_files
 from corotui.workflow.edit import Edit
 from corotui.workflow.imported_nodes import candidate_nodes, find_entry, is_machine_of
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.new_directory import record_found_conf
 from corotui.workflow.node_shells import NodeShells
-from corotui.workflow.nodes import Nodes
 from corotui.workflow.operations import Operations
+from corotui.workflow.setup.nodes import Nodes
 
 UNSAVED_EDIT = "The cluster directory's corosync.conf was never rolled out. Importing the nodes' file replaces it."
 """The text of the prompt if `PullPlan.discards_edit` is set."""

@@ -35,10 +35,10 @@ from corotui.monitor.query import query_ring
 from corotui.monitor.services.checks import CheckTracker, CheckWatch
 from corotui.monitor.services.probes import ProbeWatch
 from corotui.monitor.services.query import OpenShell
-from corotui.monitor.stability.model import RECENT, WEEK
 from corotui.monitor.stability.watch import StabilityWatch
 from corotui.monitor.suspensions import LATE_REPORT, Gaps, LateReports, longest_pause
 from corotui.monitor.watch import watch as watch_ring
+from corotui.past.ring.model import RECENT, WEEK
 from corotui.ssh.fanout import wait_for_event
 from corotui.stack.pacemaker.cib_history import OperationResult
 from corotui.stack.pacemaker.inspection import fetch_errors, inspect_pacemaker
@@ -46,15 +46,15 @@ from corotui.stack.pacemaker.resource_config import AgentAction
 from corotui.stack.pacemaker.scheduler_output import Inspection
 from corotui.workflow.acknowledgements import read_acknowledgement
 from corotui.workflow.additions import AdditionWatch
+from corotui.workflow.changes.reboot_status import read_reboot_status, reboot_status
+from corotui.workflow.diagnosis.missed_changes import with_outside_changes
+from corotui.workflow.diagnosis.unasked_diagnosis import UnaskedDiagnosis
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.log_events import MAX_RING_EVENTS, SHOWN_PERIOD, LiveLogEvents, LogEventReader
-from corotui.workflow.missed_changes import with_outside_changes
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 from corotui.workflow.outdated_results import is_error_outdated
-from corotui.workflow.reboot_status import read_reboot_status, reboot_status
 from corotui.workflow.state import FAILOVER_VIEW, Progress, ProgressKind, Step, WorkflowState
-from corotui.workflow.unasked_diagnosis import UnaskedDiagnosis
 
 _FIRST_SERVICES = 3.0  # seconds for which the logs of a gap wait for the first state of the services
 _MAX_EXPLAINED = 4  # failed actions whose logs are read for the details

@@ -9,7 +9,7 @@ from corotui.errors import UsageError
 from corotui.monitor.services.check_result import CheckOutcome, ServiceCheckResult
 from corotui.monitor.services.check_run import run_check
 from corotui.monitor.services.checks import place_check
-from corotui.workflow.command_approvals import require_shown_whole
+from corotui.workflow.changes.command_approvals import require_shown_whole
 from corotui.workflow.local_state import LocalState
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations

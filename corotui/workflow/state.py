@@ -30,7 +30,7 @@ lazy from corotui.setup.network.probe_report import ProbeReport
 lazy from corotui.setup.source.replacement import nodes_to_build_for
 lazy from corotui.stack.facts.model import IpAddress, IpNetwork, NodeFacts
 lazy from corotui.stack.power.matrix import PowerMatrix
-lazy from corotui.workflow.earlier_files import Files
+lazy from corotui.workflow.changes.earlier_files import Files
 
 
 class Step(StrEnum):

@@ -24,8 +24,8 @@ from corotui.cluster.events import (
 )
 from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, is_known_error, known_errors, raise_all
 from corotui.ssh.fanout import StopRequest
+from corotui.workflow.setup.step_status import step_statuses
 from corotui.workflow.state import NodeChanges, Progress, ProgressKind, StateChanges, WorkflowState
-from corotui.workflow.step_status import step_statuses
 
 StateListener = Callable[[WorkflowState], None]
 _current: ContextVar[object] = ContextVar("_current", default=None)

@@ -19,11 +19,11 @@ from corotui.monitor.services.checks import check_services, with_checks
 from corotui.monitor.services.probes import try_services, with_attempts
 from corotui.monitor.services.query import OpenShell, query_blocked, query_ha, query_replicas, timed_operations
 from corotui.monitor.stability.assessment import read_ring_logs, stability_of
-from corotui.monitor.stability.model import RECENT, RingPast
+from corotui.past.ring.model import RECENT, RingPast
 from corotui.ssh.batch import QueryBatch
 from corotui.stack.pacemaker.redundancy import with_redundancy
 from corotui.workflow.acknowledgements import read_acknowledgement
-from corotui.workflow.missed_changes import missed_change_findings, with_outside_changes
+from corotui.workflow.diagnosis.missed_changes import missed_change_findings, with_outside_changes
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
 lazy from corotui.diagnosis.doctor.assess.stored.for_status import recorded_causes

@@ -21,12 +21,12 @@ from pathlib import Path
 
 from corotui import practice as practice_clusters
 from corotui.diagnosis.incidents.analysis import analyse_index
-from corotui.diagnosis.incidents.index import EventIndex
-from corotui.diagnosis.incidents.json_form import report_document
-from corotui.diagnosis.incidents.verification import verify_in_files
+from corotui.diagnosis.incidents.live.verification import verify_in_files
+from corotui.logs.files.log_files import read_logs
+from corotui.past.index import EventIndex
 from corotui.practice import Shape
 from corotui.practice.lifecycle import load_running
-from corotui.stack.logs.files import read_logs
+from corotui.views.incidents.json_form import report_document
 from tests.bench.incident_cases import NODES, Lab
 from tests.bench.incident_table import Document, ask, read_truths
 from tests.support.pacemaker_tools import RELEASES, path_with_tools

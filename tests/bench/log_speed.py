@@ -17,8 +17,8 @@ import time
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
-from corotui.stack.logs.parser import KEY_PHRASES
-from corotui.stack.messages.dictionary import load_messages
+from corotui.logs.messages.dictionary import load_messages
+from corotui.logs.parser import KEY_PHRASES
 
 NOISE = (
     "sshd[{pid}]: Accepted publickey for deploy from 10.1.{a}.{b} port {pid} ssh2: ED25519 SHA256:{word}{hex}",

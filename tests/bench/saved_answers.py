@@ -71,7 +71,8 @@ def as_text(answer: Answer) -> str:
     """Each key of a JSON document gets a line of its own."""
     lines = [f"exit code {answer.exit_code}", *(f"unrecorded: {query}" for query in answer.unrecorded), answer.stderr]
     for line in answer.stdout.splitlines():
-        lines.append(json.dumps(json.loads(line), indent=1) if line.startswith('{"') else line)
+        is_document = line.startswith('{"')
+        lines.append(json.dumps(json.loads(line), indent=1) if is_document else line)
     return _TEMPORARY.sub("DIR", "\n".join(lines)) + "\n"
 
 

@@ -21,9 +21,9 @@ from pathlib import Path
 from corotui.cluster.finding import Finding
 from corotui.diagnosis.doctor.from_files import FileDiagnosis, diagnose_files
 from corotui.errors import FileError
-from corotui.stack.logs.summary import explain_log_line
-from corotui.stack.messages import find_message
-from corotui.stack.messages.components import load_components
+from corotui.logs.errors.summary import explain_log_line
+from corotui.logs.messages.components import load_components
+from corotui.logs.messages.explain import find_message
 
 _STRINGS = r'((?:"(?:[^"\\\n]|\\.)*"\s*(?:[A-Z_a-z]\w*\s*(?="))?)+)'
 _LEVELS = "ERROR|ERR|WARNING|CRIT|ALERT|EMERG"

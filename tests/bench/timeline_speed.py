@@ -17,7 +17,7 @@ from pathlib import Path
 
 from corotui.directory.directory import Directory
 from corotui.monitor.history.store import HistoryEntry, RingHistory, Watched
-from corotui.monitor.stability.model import WEEK
+from corotui.past.ring.model import WEEK
 from tests.support import overviews
 from tests.support.open_console import console
 from tests.support.stability import generated_past, with_past

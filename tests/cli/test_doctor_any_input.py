@@ -93,7 +93,7 @@ def test_all_commands_put_the_reason_first(run: CommandLine, tmp_path: Path, nam
 
 
 def test_reason_is_found_beyond_the_fully_searched_part(run: CommandLine, tmp_path: Path, monkeypatch) -> None:
-    monkeypatch.setattr("corotui.stack.logs.error_lines._FULLY_SEARCHED", 0)
+    monkeypatch.setattr("corotui.logs.errors.error_lines._FULLY_SEARCHED", 0)
     path = saved(tmp_path, log(LOGS["new error of another program"], 25_000))
     assert "ZEBRA" in run.json("doctor", "--from", path)["findings"][0]["what"]
 

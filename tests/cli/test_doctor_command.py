@@ -26,7 +26,7 @@ from corotui.errors import UsageError
 from corotui.monitor.history.legacy import legacy_event
 from corotui.monitor.history.store import HistoryEntry, RingHistory, Watched
 from corotui.monitor.verdict.decide import saved_verdict
-from corotui.workflow.doctor import Doctor
+from corotui.workflow.diagnosis.doctor import Doctor
 from tests.support.doctor_assertions import in_order, nodes_in, numbers_in
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
 from tests.support.fake_shell import FakeShell, always

@@ -11,7 +11,7 @@ from types import SimpleNamespace
 import pytest
 
 from corotui.conf.codes import CODES
-from corotui.stack.messages.glossary import load_incident_kinds, load_refusal_codes, load_trigger_kinds
+from corotui.logs.messages.glossary import load_incident_kinds, load_refusal_codes, load_trigger_kinds
 from tests.support.command_line import CommandLine
 from tests.support.log_forms import CUTS, ENTRY_FORMS, TEXT_FORMS
 

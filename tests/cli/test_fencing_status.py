@@ -27,7 +27,7 @@ def nodes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> MockNodes:
     use(connect=FakeConnections(nodes.shells.ok))
     configuration = AsyncMock(return_value=(None, parse_cib(cib("", devices=SWITCH))))
     monkeypatch.setattr("corotui.stack.power.live.fetch_state_and_cib", configuration)
-    monkeypatch.setattr("corotui.workflow.doctor.Doctor.diagnose", AsyncMock())
+    monkeypatch.setattr("corotui.workflow.diagnosis.doctor.Doctor.diagnose", AsyncMock())
     monkeypatch.chdir(tmp_path / "db")
     return nodes
 

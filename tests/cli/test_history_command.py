@@ -11,12 +11,12 @@ import pytest
 from corotui.directory.directory import Directory
 from corotui.engine.record.journal import Journal
 from corotui.errors import UsageError
+from corotui.logs.past_times import parse_past
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history.legacy import legacy_event
 from corotui.monitor.history.store import HistoryEntry, RingHistory, Watched, make_sample
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import Ring
-from corotui.stack.logs.past_times import parse_past
 from tests.support.command_line import CommandLine
 from tests.support.ring_outputs import node_view
 

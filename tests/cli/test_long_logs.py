@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from corotui.diagnosis.doctor.saved.error_findings import ADVISING_CLEANUP
-from corotui.stack.messages.dictionary import load_messages
+from corotui.logs.messages.dictionary import load_messages
 from tests.support import long_logs as logs
 from tests.support.command_line import CommandLine
 

@@ -21,8 +21,8 @@ from corotui.cli.output import Output
 from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.finding_codes import code_rows, row_of
+from corotui.logs.messages.dictionary import load_messages
 from corotui.manual import CHANGELOG, COMMAND_PAGES, GUIDE, page_file, page_names, read_topic
-from corotui.stack.messages.dictionary import load_messages
 from tests.support.command_line import CommandLine, in_shell
 from tests.support.terminal import is_running, terminal
 

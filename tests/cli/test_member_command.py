@@ -20,7 +20,7 @@ from corotui.engine.outcome import Outcome
 from corotui.engine.requests import KeyRotationRequest, PlanOptions, Request
 from corotui.errors import NOTHING_CHANGED, RefusedError
 from corotui.stack.facts.model import Address, Interface, NodeFacts
-from corotui.workflow.rollout import Rollout
+from corotui.workflow.changes.rollout import Rollout
 from tests.support.command_line import CommandLine
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
 from tests.support.rollout.machines import Machine, power_off
@@ -130,7 +130,7 @@ def test_completed_node_removal_is_reported_even_if_authkey_rotation_is_refused(
     async def refuse(*_: object) -> None:
         raise RefusedError("Pacemaker is running.", node="node1", next_step="Use --allow-pacemaker to proceed.")
 
-    monkeypatch.setattr("corotui.workflow.rollout.plan_key_rotation", refuse)
+    monkeypatch.setattr("corotui.workflow.changes.rollout.plan_key_rotation", refuse)
     power_off(machines, "node3")
     words = ["--dead", "--new-key", "--allow-quorum-loss", "--allow-finding", "declared-dead", "--yes"]
     stderr = run("member", "remove", applied.path, "node3", *words, code=1).err
@@ -196,7 +196,7 @@ def test_member_add_resolves_the_ssh_key_path_relative_to_the_working_directory(
         keys.extend(entry.node.ssh.key for entry in entries)
         raise RefusedError("The test ends here.")
 
-    monkeypatch.setattr("corotui.workflow.members.Members.propose_additions", propose)
+    monkeypatch.setattr("corotui.workflow.changes.members.Members.propose_additions", propose)
     monkeypatch.chdir(directory.path.parent)
     assert main(["member", "add", str(directory.path), "node4=10.0.0.4", "--key", "keys/id"]) == 4
     assert keys == [str(directory.path.parent / "keys/id")]
@@ -238,7 +238,7 @@ def test_member_add_in_cluster_directory_takes_every_word_as_a_node(
         given.extend(entry.node.name for entry in entries)
         raise RefusedError("The test ends here.")
 
-    monkeypatch.setattr("corotui.workflow.members.Members.propose_additions", propose)
+    monkeypatch.setattr("corotui.workflow.changes.members.Members.propose_additions", propose)
     monkeypatch.chdir(directory.path)
     assert main(["member", "add", *words.split()]) == 4
     assert given == names.split()

@@ -53,7 +53,7 @@ def test_check_command_probes_the_links_selected_in_the_console(
 
     use(connect=FakeConnections(), gather_facts=gatherer(facts), probe=probe)
     monkeypatch.setattr(
-        "corotui.workflow.findings.propose_links", lambda _facts, _=(): (link(0), link(1, recommended=False))
+        "corotui.workflow.setup.findings.propose_links", lambda _facts, _=(): (link(0), link(1, recommended=False))
     )
     main(["check", str(directory.path), "--prove", "--json"])
     assert probed == ["10.78.0.1"]

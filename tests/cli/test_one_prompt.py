@@ -13,7 +13,6 @@ import pytest
 from corotui.cli import gate, prompts, terminal_input
 from corotui.cli.output import Output
 from corotui.cluster.finding import Severity
-from corotui.diagnosis.resets.consequences import IMPACT_UNKNOWN, Reset, ResetReason, StackRisk
 from corotui.engine.approve.approval import approve, required_flags
 from corotui.engine.approve.harms import Harm, HarmKind
 from corotui.engine.approve.overrides import NO_OVERRIDES, Overrides
@@ -29,6 +28,7 @@ from corotui.engine.predict.impact import (
     ServiceImpact,
 )
 from corotui.errors import RefusedError
+from corotui.resets.consequences import IMPACT_UNKNOWN, Reset, ResetReason, StackRisk
 from corotui.stack.pacemaker.data_loss import DataEffect, DataImpact
 from corotui.stack.pacemaker.graph import Action, ActionKind
 

@@ -10,12 +10,12 @@ from corotui.cluster.cib_secrets import remember_secrets
 from corotui.cluster.finding import Severity
 from corotui.cluster.model import Node
 from corotui.console.panes.ring import render_logs
-from corotui.console.render.layout import RenderContext, plain_text
 from corotui.directory.directory import Directory
 from corotui.monitor.events.hooks import message
 from corotui.monitor.events.kinds import EventFields, EventKind
 from corotui.monitor.history.store import HistoryEntry, RingHistory, Watched
 from corotui.monitor.model import LoggedLine, RingEvent
+from corotui.views.layout import RenderContext, plain_text
 from tests.support.command_line import CommandLine
 from tests.support.fake_dependencies import FakeConnections, use
 from tests.support.recorded_evidence import CLUSTER, conf_of, recorded_nodes

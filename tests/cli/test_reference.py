@@ -24,10 +24,10 @@ from corotui.cluster.toml_input import MAX_TOML_SIZE
 from corotui.conf.host import HOST_KEYS
 from corotui.console.help_topics import help_topic
 from corotui.directory.directory import Directory
+from corotui.logs.messages.glossary import load_glossary
 from corotui.practice.faults import FAULTS
 from corotui.ssh.file_scripts import PREVIOUS_SUFFIX
 from corotui.stack.facts.model import to_json
-from corotui.stack.messages.glossary import load_glossary
 from corotui.workflow.state import Step
 from tests.support.command_line import CommandLine, in_shell
 from tests.support.described_documents import assert_described

@@ -11,7 +11,6 @@ from corotui.cli import gate, prompts
 from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Remedy, Risk, RollOut, Severity
 from corotui.diagnosis.doctor.examine import Examination
-from corotui.diagnosis.resets.consequences import Reset, ResetReason
 from corotui.engine.approve.approval import required_flags
 from corotui.engine.outcome import Outcome
 from corotui.engine.predict.impact import (
@@ -25,8 +24,9 @@ from corotui.engine.predict.impact import (
 )
 from corotui.engine.predict.prediction import Prediction, Predictor
 from corotui.engine.status import RolloutStatus
-from corotui.workflow.fixes import Fixes
-from corotui.workflow.rollout import Rollout
+from corotui.resets.consequences import Reset, ResetReason
+from corotui.workflow.changes.fixes import Fixes
+from corotui.workflow.changes.rollout import Rollout
 from tests.support.command_line import CommandLine
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
 from tests.support.rollout.fixtures import Machines
@@ -186,7 +186,7 @@ def test_lasting_outage_leads_the_plan_and_needs_the_clusters_name(
     assert [commands(machine) for machine in cluster.values()] == [[], [], []]
     monkeypatch.setattr("corotui.cli.gate.prompt_text", AsyncMock(return_value=cluster.directory.read_cluster().name))
     execute = skip_execution(monkeypatch)
-    monkeypatch.setattr("corotui.workflow.doctor._VERIFY_LIMIT", 0)
+    monkeypatch.setattr("corotui.workflow.diagnosis.doctor._VERIFY_LIMIT", 0)
     run(*command.split(), PACEMAKER, code=1 if "--fix" in command else 0)  # the finding remains
     execute.assert_awaited_once()
 

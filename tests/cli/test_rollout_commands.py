@@ -31,8 +31,8 @@ from corotui.monitor.membership import merge_views
 from corotui.monitor.model import Ring
 from corotui.monitor.quorum_device.qdevice import find_qdevice_faults
 from corotui.ssh.lock import RECORD_FOLDER
-from corotui.workflow import earlier_files
-from corotui.workflow.fix_plan import FixPlan
+from corotui.workflow.changes import earlier_files
+from corotui.workflow.changes.fix_plan import FixPlan
 from corotui.workflow.state_store import StateStore
 from tests.support.command_line import CommandLine
 from tests.support.fake_dependencies import FakeConnections, gatherer, use

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from corotui.stack.logs import limits, text_input
-from corotui.stack.logs.text_input import as_utf8
+from corotui.logs import limits, text_input
+from corotui.logs.text_input import as_utf8
 from tests.support.archives import archive
 from tests.support.command_line import in_shell
 

@@ -17,9 +17,9 @@ from corotui.monitor.membership import merge_views
 from corotui.monitor.model import ErrorReason, NodeView, Ring
 from corotui.monitor.node_report import ERROR_TEXTS
 from corotui.monitor.overview.model import make_overview
-from corotui.monitor.stability.model import Disturbance, DisturbanceKind
 from corotui.monitor.verdict.decide import cluster_verdict
 from corotui.monitor.verdict.model import CheckState
+from corotui.past.ring.model import Disturbance, DisturbanceKind
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.status import Failure
 from tests.support import overviews

@@ -8,10 +8,10 @@ import pytest
 from corotui.cluster.phrasing import excerpt, last_part
 from corotui.cluster.redaction import REDACTED, redact
 from corotui.cluster.text import one_line
-from corotui.console.render.layout import StyledLine
 from corotui.errors import CommandError
 from corotui.ssh.shell import CommandResult
 from corotui.stack.pacemaker.cib_xml import parse_cib
+from corotui.views.layout import StyledLine
 from tests.support.secrets.spellings import NEAR_MISSES, ORDINARY, SPELLINGS
 
 PASSWORD = "Zq7xWv9k"

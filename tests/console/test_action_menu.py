@@ -10,8 +10,8 @@ from corotui.cluster.finding import PacemakerChange
 from corotui.console.dialogs.action_menu import ActionMenu
 from corotui.console.keymap.reader import read_keymap
 from corotui.console.keys import KeyScope
-from corotui.console.render.grid import GridItem
 from corotui.console.session import READONLY_REASON
+from corotui.views.grid import GridItem
 from tests.support import console_states, overviews
 from tests.support.fake_workflow import FakeFixes
 from tests.support.open_console import console

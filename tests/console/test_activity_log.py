@@ -4,9 +4,9 @@ import subprocess
 
 from corotui.cluster.events import CommandEnded, CommandOutput, CommandStarted, Connection, NodeState, Note
 from corotui.console.activity_log import CAPACITY, SCRIPT_CAPACITY, ActivityLog, render_log, summarize_command
-from corotui.console.render.layout import RenderContext
 from corotui.console.style import StyleContext
-from corotui.stack.messages import explain_with_codes
+from corotui.logs.messages.explain import explain_with_codes
+from corotui.views.layout import RenderContext
 from corotui.workflow.state import Step
 from tests.support import console_states, states
 from tests.support.open_console import console

@@ -8,11 +8,11 @@ import pytest
 from corotui.cluster.phrasing import format_clock
 from corotui.console.keymap.actions import CLUSTER_LIST
 from corotui.console.keys import Keymap
-from corotui.console.render.clusters import cluster_rows, summary_line
-from corotui.console.render.layout import RenderContext
 from corotui.console.session import Session
 from corotui.directory.directory import Directory
 from corotui.errors import WorkError
+from corotui.views.clusters import cluster_rows, summary_line
+from corotui.views.layout import RenderContext
 from corotui.workflow.clusters import ClusterOverview
 from tests.support.console_states import ring
 from tests.support.open_console import cluster_list

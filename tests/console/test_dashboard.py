@@ -11,10 +11,10 @@ from textual.theme import BUILTIN_THEMES
 
 from corotui.cluster.basis import REPORTED
 from corotui.cluster.finding import Finding, Severity
-from corotui.console.render.grid import GridItem
-from corotui.console.render.ring import LinkItem
 from corotui.console.themes import THEME_NAMES, choose_palette, palette_named, remembered_theme
 from corotui.diagnosis.doctor.guidance import NO_GUIDANCE
+from corotui.views.grid import GridItem
+from corotui.views.ring import LinkItem
 from tests.support import console_states, overviews, reviews
 from tests.support.mouse import click
 from tests.support.open_console import console

@@ -13,7 +13,7 @@ from corotui.conf.document import parse
 from corotui.conf.version import Version
 from corotui.console.editor.edited_conf import read_draft, to_text
 from corotui.errors import RefusedError
-from corotui.workflow.findings import conf_findings
+from corotui.workflow.setup.findings import conf_findings
 from corotui.workflow.state import Step, WorkflowState
 from tests.support import console_states, states
 from tests.support.console_states import CONF

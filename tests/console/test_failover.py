@@ -7,10 +7,10 @@ import pytest
 
 from corotui.changes.failover_test.model import FailoverCase, FailoverRequest
 from corotui.cluster.model import ClientProbe
-from corotui.console.render.header import render_header
-from corotui.console.render.layout import RenderContext
 from corotui.console.session import READONLY_REASON
 from corotui.diagnosis.review.model import TrialStatus
+from corotui.views.header import render_header
+from corotui.views.layout import RenderContext
 from tests.support import failover_states, overviews
 from tests.support.fencing_states import checked
 from tests.support.open_console import console

@@ -13,7 +13,7 @@ from corotui.console.dialogs.fence_form import FenceDeviceForm
 from corotui.console.session import READONLY_REASON
 from corotui.diagnosis.review.model import TrialStatus
 from corotui.stack.power.matrix import PowerProblem, PowerReason
-from corotui.workflow.next_action import NextActionKind, main_action
+from corotui.workflow.setup.next_action import NextActionKind, main_action
 from corotui.workflow.state import Step, StepState, WorkflowState
 from tests.support import console_states, fencing_states
 from tests.support.fence_metadata import BMC

@@ -1,6 +1,6 @@
 """The glossary in the console's help and command line."""
 
-from corotui.stack.messages.glossary import load_glossary
+from corotui.logs.messages.glossary import load_glossary
 from tests.support import console_states
 from tests.support.open_console import console
 

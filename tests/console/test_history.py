@@ -5,9 +5,6 @@ from dataclasses import replace
 import pytest
 
 from corotui.cluster.finding import Severity
-from corotui.console.render.header import render_header
-from corotui.console.render.layout import RenderContext
-from corotui.console.render.ring import Run, render_history
 from corotui.directory.directory import Directory
 from corotui.engine.record.journal import Journal, RunState
 from corotui.monitor.events.kinds import EventKind, Wording
@@ -15,6 +12,9 @@ from corotui.monitor.history.legacy import legacy_event
 from corotui.monitor.model import RingEvent
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
+from corotui.views.header import render_header
+from corotui.views.layout import RenderContext
+from corotui.views.ring import Run, render_history
 from corotui.workflow.state import Progress, ProgressKind
 from tests.support import console_states
 from tests.support.open_console import console

@@ -14,24 +14,25 @@ from corotui.console.app import print_event
 from corotui.console.background import BackgroundTasks
 from corotui.console.editor.differences import render_differences
 from corotui.console.panes import doctor
+from corotui.console.panes import rollout_rows as rollout
 from corotui.console.panes.rollout import nodes_by_conf
-from corotui.console.render import done, network, nodes, prerequisites, rollout, software
-from corotui.console.render.configuration import render_problems
-from corotui.console.render.details import render_node_details
-from corotui.console.render.grid import render_grid
-from corotui.console.render.header import render_header
-from corotui.console.render.labelled import render_entries
-from corotui.console.render.layout import Row
-from corotui.console.render.link_graphs import render_link_graphs
-from corotui.console.render.overview import render_nodes, render_stability
-from corotui.console.render.picture.draw import draw_ring
-from corotui.console.render.problem import present_entries
-from corotui.console.render.ring import render_events, render_ring
 from corotui.console.style import StyleContext
 from corotui.console.terminal.clipboard import Clipboard
 from corotui.console.themes import DARK
 from corotui.monitor.overview.model import make_overview
 from corotui.monitor.ring_shape import ring_shape
+from corotui.views import done, network, nodes, prerequisites, software
+from corotui.views.configuration import render_problems
+from corotui.views.details import render_node_details
+from corotui.views.grid import render_grid
+from corotui.views.header import render_header
+from corotui.views.labelled import render_entries
+from corotui.views.layout import Row
+from corotui.views.link_graphs import render_link_graphs
+from corotui.views.overview import render_nodes, render_stability
+from corotui.views.picture.draw import draw_ring
+from corotui.views.problem import present_entries
+from corotui.views.ring import render_events, render_ring
 from corotui.workflow.state import Step, WorkflowState
 from tests.support import console_states
 from tests.support.console_scenes import SCENES

@@ -7,13 +7,13 @@ from pathlib import Path
 import pytest
 
 from corotui.cluster.extent import lasting
-from corotui.console.render.incidents import render_incident, timeline_heading
-from corotui.console.render.layout import RenderContext
-from corotui.diagnosis.incidents.evidence import Damage, DamageKind
 from corotui.diagnosis.incidents.model import Incident
 from corotui.diagnosis.incidents.selection import select
-from corotui.diagnosis.incidents.text import summary
+from corotui.diagnosis.incidents.text.incident import summary
 from corotui.monitor.expected import ExpectedRing
+from corotui.past.statements import Damage, DamageKind
+from corotui.views.incidents.rows import render_incident, timeline_heading
+from corotui.views.layout import RenderContext
 from corotui.workflow.state import WorkflowState
 from tests.support import console_states as states
 from tests.support import incident_samples as samples

@@ -5,8 +5,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from rich.cells import cell_len
 
-from corotui.console.render.layout import GLYPHS, SPARKS, StyledLine, fit_widths, spread, table_row
 from corotui.console.style import StyleContext
+from corotui.views.layout import GLYPHS, SPARKS, StyledLine, fit_widths, spread, table_row
 
 _BIDI_CONTROLS = "\u2028\u2029\u202a\u202b\u202c\u202d\u202e\u2066\u2067\u2068\u2069"
 

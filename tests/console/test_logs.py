@@ -11,8 +11,6 @@ from corotui.cluster.phrasing import format_clock
 from corotui.cluster.reading import Unread
 from corotui.cluster.subject import Role
 from corotui.console.looking import focus_of_row
-from corotui.console.render.grid import GridItem
-from corotui.console.render.ring import LinkItem
 from corotui.diagnosis.description.comparison import NodeComparison
 from corotui.diagnosis.description.definition import Definition, Parameter
 from corotui.diagnosis.description.query import Description
@@ -22,8 +20,10 @@ from corotui.diagnosis.doctor.log_focus import FocusFinder, diagnosis_focus
 from corotui.diagnosis.log_context.novelty import NewLine
 from corotui.monitor.diagnosis_trigger import symptoms_of
 from corotui.monitor.model import LoggedLine
-from corotui.monitor.stability.model import Disturbance, DisturbanceKind, Stability
+from corotui.past.ring.model import Disturbance, DisturbanceKind, Stability
 from corotui.stack.pacemaker.resource_config import AgentAction
+from corotui.views.grid import GridItem
+from corotui.views.ring import LinkItem
 from tests.support import overviews
 from tests.support.fake_workflow import FakeLogs
 from tests.support.open_console import console

@@ -13,11 +13,6 @@ from corotui.cluster.model import ClientProbe
 from corotui.cluster.subject import Part, Subject
 from corotui.console.app import load_workflow
 from corotui.console.keymap.reader import read_keymap
-from corotui.console.render.grid import FENCE_DEVICES, GridItem, render_cell
-from corotui.console.render.header import known_fencing, render_header
-from corotui.console.render.labelled import as_sentence
-from corotui.console.render.layout import RenderContext
-from corotui.console.render.problem import _leftover_entries
 from corotui.diagnosis.doctor.guidance import Guidance
 from corotui.diagnosis.review.model import TrialStatus
 from corotui.directory.directory import Directory
@@ -31,8 +26,8 @@ from corotui.monitor.overview.model import make_overview
 from corotui.monitor.pacemaker_checks.findings import with_pacemaker
 from corotui.monitor.services.age import stale_services_time
 from corotui.monitor.services.coverage import describe_disabled_addresses
-from corotui.monitor.stability.model import Disturbance, DisturbanceKind, KnownCause
 from corotui.monitor.verdict.decide import cluster_verdict
+from corotui.past.ring.model import Disturbance, DisturbanceKind, KnownCause
 from corotui.stack.pacemaker.cib import FenceDevice
 from corotui.stack.pacemaker.cib_history import AgentOperation, OperationResult
 from corotui.stack.pacemaker.resource_config import Location
@@ -40,7 +35,12 @@ from corotui.stack.pacemaker.scheduler_output import Inspection
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.status import Ban, Failure, Pacemaker, PacemakerStatus, QueryProblem
 from corotui.stack.pacemaker.values import INFINITY
-from corotui.workflow.fencing_stage import FencingStage
+from corotui.views.grid import FENCE_DEVICES, GridItem, render_cell
+from corotui.views.header import known_fencing, render_header
+from corotui.views.labelled import as_sentence
+from corotui.views.layout import RenderContext
+from corotui.views.problem import _leftover_entries
+from corotui.workflow.setup.fencing_stage import FencingStage
 from corotui.workflow.state import Progress, ProgressCell, ProgressKind, Step
 from tests.support import console_states, fencing_states, overviews
 from tests.support.open_console import Console, console

@@ -2,9 +2,9 @@
 
 from dataclasses import replace
 
-from corotui.console.render.header import render_header
-from corotui.console.render.layout import RenderContext
-from corotui.monitor.stability.model import Disturbance, DisturbanceKind
+from corotui.past.ring.model import Disturbance, DisturbanceKind
+from corotui.views.header import render_header
+from corotui.views.layout import RenderContext
 from corotui.workflow.state import Step
 from tests.support import console_states, overviews, states
 from tests.support.console_states import NOW

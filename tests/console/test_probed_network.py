@@ -1,8 +1,8 @@
 """The Network screen after a probe: the worst pairs come first, in small and in large clusters."""
 
-from corotui.console.render.network import render_probe
 from corotui.console.style import StyleContext
 from corotui.console.themes import DARK
+from corotui.views.network import render_probe
 from tests.support.simulated_probe import between, into, simulate
 from tests.support.states import NOW
 

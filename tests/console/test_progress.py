@@ -5,11 +5,11 @@ from dataclasses import replace
 import pytest
 
 from corotui.cluster.events import ProgressState, StepChanged, Waiting
-from corotui.console.render.layout import RenderContext
-from corotui.console.render.progress import render_progress
 from corotui.monitor.changes.unfinished import UnfinishedChange
 from corotui.stack.pacemaker.resource import PendingAction, Resource
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
+from corotui.views.layout import RenderContext
+from corotui.views.progress import render_progress
 from corotui.workflow.state import Progress, ProgressKind, Step
 from tests.support import console_states
 from tests.support.open_console import console

@@ -12,13 +12,13 @@ from corotui.cluster.events import ProgressState
 from corotui.cluster.model import ClientProbe
 from corotui.console.dialogs.base import Sheet
 from corotui.console.dialogs.reboot_form import RebootForm
-from corotui.console.render.header import render_header
-from corotui.console.render.layout import RenderContext, plain_text
-from corotui.console.render.reboot import render_reboot
 from corotui.console.session import READONLY_REASON
 from corotui.engine.cycle.model import NodeCycle
 from corotui.engine.cycle.remote_nodes import describe_unpatched_remotes
 from corotui.engine.requests import ServiceRequest
+from corotui.views.header import render_header
+from corotui.views.layout import RenderContext, plain_text
+from corotui.views.reboot import render_reboot
 from corotui.workflow.state import WorkflowState
 from tests.support import console_states, overviews, reboot_states
 from tests.support.open_console import console

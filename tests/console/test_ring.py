@@ -10,7 +10,6 @@ import pytest
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_clock, format_datetime
-from corotui.console.render.ring import render_matrix, render_ring
 from corotui.console.style import StyleContext
 from corotui.console.themes import DARK
 from corotui.directory.directory import Directory
@@ -28,6 +27,7 @@ from corotui.monitor.journal_stream import MAX_LOG_LINES, MergedLog
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import LinkView, LoggedLine, NodeView, Ring
 from corotui.monitor.ready import Need
+from corotui.views.ring import render_matrix, render_ring
 from corotui.workflow.state import Step, WorkflowState
 from tests.support import console_states, overviews
 from tests.support.open_console import Console, console

@@ -5,9 +5,9 @@ import random
 import pytest
 
 from corotui.cluster.short_names import name_ranges
-from corotui.console.render.layout import to_ascii
-from corotui.console.render.picture.draw import draw_ring
 from corotui.monitor.ring_shape import ring_shape
+from corotui.views.layout import to_ascii
+from corotui.views.picture.draw import draw_ring
 from tests.support.ring_shapes import cut_off, make_ring, names
 
 SIZES = [(54, 4), (76, 4), (76, 12), (156, 24)]

@@ -11,13 +11,13 @@ from corotui.cluster.events import CommandOutput, ProgressState
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, PacemakerChange, Remedy, Risk, Severity
 from corotui.cluster.model import Install
 from corotui.console.dialogs.confirm import ConfirmDialog
-from corotui.console.render.layout import RenderContext
-from corotui.console.render.rollout import describe_changes, render_plan
+from corotui.console.panes.rollout_rows import describe_changes, render_plan
 from corotui.diagnosis.doctor.guidance import Guidance
 from corotui.engine.approve.plan_text import describe_plan
 from corotui.engine.approve.refusal import Override, Refusal
 from corotui.engine.record.journal import COMMIT, STEPS, UNDO
 from corotui.errors import WorkError
+from corotui.views.layout import RenderContext
 from corotui.workflow.state import InstallFailure, Progress, ProgressCell, ProgressKind, Step, WorkflowState
 from tests.support import console_states
 from tests.support.open_console import console

@@ -8,12 +8,12 @@ from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Severity
 from corotui.console import tour as tour_screen
 from corotui.console.help_topics import help_topic
-from corotui.console.render.layout import RenderContext
 from corotui.console.tour import FAULT, HEIGHT, Scene, Tour, TourScreen, TourStage, instructions, render_guide
 from corotui.engine.outcome import Outcome
 from corotui.engine.status import RolloutStatus
 from corotui.practice.faults import FAULTS_BY_NAME
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
+from corotui.views.layout import RenderContext
 from corotui.workflow.state import Step, WorkflowState
 from tests.support import console_states
 from tests.support.open_console import console

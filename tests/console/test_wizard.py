@@ -11,10 +11,10 @@ from corotui.cluster.finding import RUNNING_CLUSTER, Finding, Remedy, Severity
 from corotui.cluster.model import Install, InstallMethod
 from corotui.conf.document import parse
 from corotui.console.dialogs.paths import complete_path
-from corotui.console.render.header import render_header
-from corotui.console.render.layout import RenderContext, plain_text
-from corotui.console.render.link_picture import draw_links, link_result
 from corotui.setup.network.probe_report import report_probe
+from corotui.views.header import render_header
+from corotui.views.layout import RenderContext, plain_text
+from corotui.views.link_picture import draw_links, link_result
 from corotui.workflow.state import Step
 from tests.support import console_states as states
 from tests.support.open_console import console

@@ -8,7 +8,6 @@ import pytest
 
 from corotui.changes.config.plan_json import plan_from_json, plan_to_json
 from corotui.conf.version import Version
-from corotui.diagnosis.resets.sbd import Sbd
 from corotui.engine.approve.approval import required_flags
 from corotui.engine.approve.overrides import impact_refusals
 from corotui.engine.nodes.service import PacemakerState
@@ -20,7 +19,8 @@ from corotui.engine.predict.prediction import Prediction, Predictor
 from corotui.engine.predict.resets import ChangeContext
 from corotui.engine.predict.stages import Stage, stages_of
 from corotui.engine.requests import StartOrder
-from corotui.stack.logs.fence_history import parse_fence_history
+from corotui.logs.fence_history import parse_fence_history
+from corotui.resets.sbd import Sbd
 from corotui.stack.pacemaker.cib import Cib, TicketRule
 from corotui.stack.pacemaker.cib_history import NodeAttribute
 from corotui.stack.pacemaker.cib_xml import CibCopy

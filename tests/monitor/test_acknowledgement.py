@@ -6,9 +6,9 @@ import pytest
 
 from corotui.monitor.acknowledgement import NOTHING_ACKNOWLEDGED, acknowledge, has_unacknowledged, without_acknowledged
 from corotui.monitor.health import HealthKind
-from corotui.monitor.stability.model import Disturbance, DisturbanceKind, KnownCause
 from corotui.monitor.stability.text import describe_counts, describe_last_departure, describe_margin, recent_events
 from corotui.monitor.verdict.decide import cluster_verdict
+from corotui.past.ring.model import Disturbance, DisturbanceKind, KnownCause
 from tests.support.failed_resources import failed
 from tests.support.ring_logs import NOW, RING
 from tests.support.stability import failed_link, paused, with_past

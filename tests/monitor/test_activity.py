@@ -6,11 +6,12 @@ import random
 
 import pytest
 
+from corotui.logs.sudo_commands import without_secrets
 from corotui.monitor.stability.activity import measured_load, parse_activity
-from corotui.monitor.stability.model import NodeLoad, Period, RingReading
 from corotui.monitor.stability.observation import Observation, ObservationKind, describe_observation
+from corotui.past.periods import Period
+from corotui.past.ring.model import NodeLoad, RingReading
 from corotui.ssh.remote_script import OutputSection
-from corotui.stack.logs.sudo_commands import without_secrets
 from tests.support.stability import RECORDINGS
 
 STALLS = json.loads(lzma.decompress((RECORDINGS / "activity.json.xz").read_bytes()))

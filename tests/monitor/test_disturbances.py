@@ -6,11 +6,12 @@ from itertools import combinations
 
 import pytest
 
-from corotui.monitor.json_form import to_json_form
+from corotui.cluster.json_form import to_json_form
 from corotui.monitor.stability.assessment import assess
-from corotui.monitor.stability.model import DisturbanceCause, DisturbanceKind, NodeLoad, Period, RingPast
 from corotui.monitor.stability.ring_log import parse_ring_log
 from corotui.monitor.stream import parse_load
+from corotui.past.periods import Period
+from corotui.past.ring.model import DisturbanceCause, DisturbanceKind, NodeLoad, RingPast
 from tests.support.nodes.ring_faults import RingFault, reported_between
 from tests.support.ring_logs import LOST, NAMES, NOW, RING, STARTED, STOPPING, formed, losses, past_of, recorded_past
 from tests.support.stability import node_log, series

@@ -14,7 +14,7 @@ from corotui.monitor.events.tracker import ChangeTracker
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import DeviceView, LinkView, NodeView, Ring, RingEvent
-from corotui.monitor.stability.model import FlappingLink, Stability
+from corotui.past.ring.model import FlappingLink, Stability
 from tests.support.changing_rings import (
     EXPECTED,
     GONE,

@@ -6,10 +6,12 @@ import pytest
 
 from corotui.cluster.phrasing import format_minute
 from corotui.monitor.stability.assessment import stability_of
-from corotui.monitor.stability.explanations import KnownEvents
-from corotui.monitor.stability.lines import RingLines, RingSetup
-from corotui.monitor.stability.merging import merged_past
-from corotui.monitor.stability.model import (
+from corotui.monitor.stability.text import describe_counts, describe_instability
+from corotui.monitor.verdict.decide import cluster_verdict
+from corotui.past.ring.explanations import KnownEvents
+from corotui.past.ring.lines import RingLines, RingSetup
+from corotui.past.ring.merging import merged_past
+from corotui.past.ring.model import (
     Disturbance,
     DisturbanceCause,
     DisturbanceKind,
@@ -17,8 +19,6 @@ from corotui.monitor.stability.model import (
     RingPast,
     Stability,
 )
-from corotui.monitor.stability.text import describe_counts, describe_instability
-from corotui.monitor.verdict.decide import cluster_verdict
 from tests.support.ring_logs import LOST, NOW, RING, STARTED, STOPPING, formed, past_of
 from tests.support.stability import node_log
 

@@ -12,9 +12,9 @@ from corotui.monitor.events.kinds import EventFields, EventKind
 from corotui.monitor.health import HealthKind, HealthProblem
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.stability.diagnosed import DiagnosedSettings
-from corotui.monitor.stability.flapping import flapping_links
-from corotui.monitor.stability.model import Disturbance, DisturbanceKind
 from corotui.monitor.stability.text import describe_instability
+from corotui.past.ring.flapping import flapping_links
+from corotui.past.ring.model import Disturbance, DisturbanceKind
 from tests.support.ring_logs import NOW, RING
 from tests.support.stability import failed_link, with_past
 

@@ -33,11 +33,11 @@ from corotui.monitor.proxmox.ha import HaGuest, HaStatus
 from corotui.monitor.services.check_result import CheckOutcome, ServiceCheckResult
 from corotui.monitor.services.checks import with_checks
 from corotui.monitor.services.probes import with_attempts
-from corotui.monitor.stability.model import Stability
 from corotui.monitor.stability.text import describe_counts
 from corotui.monitor.verdict.decide import cluster_verdict
 from corotui.monitor.verdict.document import ring_document
 from corotui.monitor.verdict.model import CheckState
+from corotui.past.ring.model import Stability
 from corotui.stack.facts.model import NodeFacts
 from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
 from corotui.stack.pacemaker.agents import holds_data

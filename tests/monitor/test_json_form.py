@@ -12,11 +12,11 @@ import pytest
 
 from corotui.classes import dataclass
 from corotui.cli.commands.schema import command_schema
+from corotui.cluster.json_form import TRANSIENT, json_schema
 from corotui.directory.directory import Directory
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history import store
 from corotui.monitor.history.store import HistoryEntry, RingHistory, Watched, make_sample, views_of
-from corotui.monitor.json_form import TRANSIENT, json_schema
 from corotui.monitor.model import ErrorReason, NodeView, Ring
 
 _numbers = count(1)

@@ -5,9 +5,9 @@ from dataclasses import replace
 import pytest
 
 from corotui.cli.exporter.series import ring_metrics
+from corotui.cluster.json_form import from_json_form
 from corotui.errors import AuthenticationError, NodeUnreachableError
 from corotui.monitor.expected import ExpectedRing
-from corotui.monitor.json_form import from_json_form
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.proxmox.pmxcfs import CODES, pmxcfs_findings

@@ -15,15 +15,16 @@ from corotui.monitor.history.store import stored_past
 from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.overview.model import make_overview
 from corotui.monitor.stability.assessment import assess, logged_past, stability_of
-from corotui.monitor.stability.merging import merged_past
-from corotui.monitor.stability.model import WEEK, DisturbanceCause, DisturbanceKind, IntervalKind, Period, RingPast
-from corotui.monitor.stability.ring_log import NodeLog
 from corotui.monitor.stability.samples import SampledPast
 from corotui.monitor.stability.text import describe_missed
 from corotui.monitor.stability.timeline import Axis, Mark, make_timeline
 from corotui.monitor.stability.watch import StabilityWatch
 from corotui.monitor.suspensions import LateReports, Suspensions
 from corotui.monitor.verdict.decide import cluster_verdict
+from corotui.past.periods import Period
+from corotui.past.ring.merging import merged_past
+from corotui.past.ring.model import WEEK, DisturbanceCause, DisturbanceKind, IntervalKind, RingPast
+from corotui.past.ring.node_log import NodeLog
 from tests.support.ring_logs import LOST, NAMES, NOW, RING, STARTED, STOPPING, formed, past_of, write
 from tests.support.stability import failed_link, node_log, paused, with_past
 

@@ -5,22 +5,22 @@ from pathlib import Path
 
 import pytest
 
-from corotui.console.render.layout import plain_text
-from corotui.console.render.timeline import render_timeline, timeline_cells
 from corotui.directory.directory import Directory
 from corotui.monitor.history.store import stored_past, stored_readings
-from corotui.monitor.stability.model import (
+from corotui.monitor.stability.timeline import Axis, Mark, fitting_span, make_axis, make_timeline, with_present_faults
+from corotui.past.periods import Period
+from corotui.past.ring.model import (
     WEEK,
     Disturbance,
     DisturbanceKind,
     Interval,
     IntervalKind,
-    Period,
     RingPast,
     RingReading,
     ServiceTransition,
 )
-from corotui.monitor.stability.timeline import Axis, Mark, fitting_span, make_axis, make_timeline, with_present_faults
+from corotui.views.layout import plain_text
+from corotui.views.timeline import render_timeline, timeline_cells
 from tests.support.ring_logs import write
 from tests.support.stability import failed_link, generated_past, paused
 

@@ -3,10 +3,10 @@
 import pytest
 
 from corotui.monitor.health import HealthKind, HealthState
-from corotui.monitor.stability.flapping import flapping_links
-from corotui.monitor.stability.model import Disturbance, DisturbanceKind
 from corotui.monitor.verdict.decide import cluster_verdict
 from corotui.monitor.verdict.model import CheckState
+from corotui.past.ring.flapping import flapping_links
+from corotui.past.ring.model import Disturbance, DisturbanceKind
 from tests.support.ring_logs import NOW, RING
 from tests.support.stability import failed_link, with_past
 

@@ -15,9 +15,9 @@ from corotui.monitor.membership import merge_views
 from corotui.monitor.model import ClientAttempt, NodeView, RingEvent
 from corotui.monitor.proxmox.ha import HaGuest, HaStatus
 from corotui.monitor.stability.assessment import stability_of
-from corotui.monitor.stability.model import RingPast
 from corotui.monitor.verdict.decide import cluster_verdict
 from corotui.monitor.verdict.model import CheckState
+from corotui.past.ring.model import RingPast
 from tests.support import overviews
 from tests.support.ring_logs import NOW, RING
 from tests.support.stability import node_log

@@ -6,10 +6,10 @@ from unittest.mock import patch
 import pytest
 
 from corotui.cli.exporter.series import ring_metrics
-from corotui.console.render.header import render_header
-from corotui.console.render.layout import RenderContext
 from corotui.diagnosis.incidents.present_state import present_of
 from corotui.monitor.verdict.decide import cluster_verdict
+from corotui.views.header import render_header
+from corotui.views.layout import RenderContext
 from corotui.workflow.clusters import ClusterOverview
 from corotui.workflow.status import StatusQuery
 from tests.support.cases.recordings import case_paths, load_case

@@ -5,10 +5,7 @@ from dataclasses import replace
 import pytest
 
 from corotui.cluster.finding import Severity
-from corotui.console.render.ring import render_device
 from corotui.diagnosis.doctor.examine import examine
-from corotui.diagnosis.resets.model import Stack
-from corotui.diagnosis.resets.sbd import Sbd
 from corotui.diagnosis.review.model import FencingMethod
 from corotui.errors import AuthenticationError
 from corotui.monitor.expected import ExpectedRing
@@ -22,9 +19,12 @@ from corotui.monitor.query import unreachable_view
 from corotui.monitor.verdict.decide import cluster_verdict
 from corotui.monitor.verdict.document import ring_document
 from corotui.monitor.verdict.model import CheckState
+from corotui.resets.model import Stack
+from corotui.resets.sbd import Sbd
 from corotui.ssh.fanout import Shells
 from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerNode, PacemakerStatus
+from corotui.views.ring import render_device
 from tests.support.recorded_evidence import CLUSTER, conf_of, no_sleep, recorded_nodes
 from tests.support.reviews import cluster, review
 from tests.support.ring_outputs import NAMES, node_view, ring_shell

@@ -9,7 +9,7 @@ from corotui.changes.config.execute.run import Callbacks
 from corotui.engine.observe import settling, waits
 from corotui.engine.record.journal import RESOURCES, START
 from corotui.stack.pacemaker.status import MAINTENANCE_OFF
-from corotui.workflow import rollout
+from corotui.workflow.changes import rollout
 from tests.support.simulation.agents import AgentFault
 from tests.support.simulation.driver import SINGLE, Driver, Start
 from tests.support.simulation.programs import NOT_CONNECTED

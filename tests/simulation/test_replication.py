@@ -5,7 +5,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from corotui.directory import approvals
-from corotui.workflow.command_approvals import CommandApprovals
+from corotui.workflow.changes.command_approvals import CommandApprovals
 from tests.support.simulation.driver import Driver, Start
 
 pytestmark = pytest.mark.root

@@ -7,7 +7,7 @@ from corotui.cluster.finding import Evidence, Finding, Severity
 from corotui.diagnosis.doctor.assess.stored.for_incidents import with_kept_causes
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.model import Incident
-from corotui.workflow.announcements import diagnosed_event
+from corotui.workflow.diagnosis.announcements import diagnosed_event
 from tests.support.incident_logs import START, log_set
 
 RULE = '"udp dport 5405 drop" has dropped 183 packets'

@@ -17,7 +17,7 @@ from corotui.monitor.services.checks import CheckTracker
 from corotui.stack.pacemaker.replica import Replica, ReplicaState
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.status import Failure, Origin, Pacemaker, PacemakerStatus
-from corotui.workflow.announcements import diagnosed_event
+from corotui.workflow.diagnosis.announcements import diagnosed_event
 from tests.support import overviews
 from tests.support.changing_rings import (
     EXPECTED,

@@ -83,11 +83,11 @@ async def probe_without_tools(shells: Shells, paths: Sequence[ProbePath], *_: ob
 
 _TARGETS = {
     "connect": "corotui.workflow.node_shells.Connections",
-    "gather_facts": "corotui.workflow.nodes.gather_all",
-    "probe": "corotui.workflow.nodes.observe",
-    "examine": "corotui.workflow.examiner.examine",
-    "examine_briefly": "corotui.workflow.doctor.examine",
-    "install_from_source": "corotui.workflow.builds.install",
+    "gather_facts": "corotui.workflow.setup.nodes.gather_all",
+    "probe": "corotui.workflow.setup.nodes.observe",
+    "examine": "corotui.workflow.diagnosis.examiner.examine",
+    "examine_briefly": "corotui.workflow.diagnosis.doctor.examine",
+    "install_from_source": "corotui.workflow.setup.builds.install",
 }
 """The import path of each dependency that can be replaced."""
 _replaced = pytest.MonkeyPatch()
@@ -98,7 +98,7 @@ def use(**doubles: object) -> None:
     for name, double in doubles.items():
         _replaced.setattr(_TARGETS[name], _with_case(double) if name == "examine" else double)
     if "examine" in doubles:  # the queries that are sent ahead are a part of the examination
-        _replaced.setattr("corotui.workflow.head_start.early_evidence", lambda *_: nullcontext({}))
+        _replaced.setattr("corotui.workflow.diagnosis.head_start.early_evidence", lambda *_: nullcontext({}))
 
 
 def _with_case(examine: Callable[..., Awaitable[Examination]]) -> Callable[..., Awaitable[Examination]]:

@@ -46,14 +46,14 @@ from corotui.stack.pacemaker.resource_config import AgentAction
 from corotui.stack.pacemaker.scenario import Scenario
 from corotui.stack.pacemaker.scheduler_output import Inspection
 from corotui.stack.power.matrix import PowerMatrix
-from corotui.workflow.doctor import Doctor
-from corotui.workflow.earlier_files import Files
+from corotui.workflow.changes.earlier_files import Files
+from corotui.workflow.changes.fix_plan import FixPlan, installation_plan
+from corotui.workflow.diagnosis.doctor import Doctor
 from corotui.workflow.edit import Edit
-from corotui.workflow.fix_plan import FixPlan, installation_plan
 from corotui.workflow.pull import DifferentFilesError, PullPlan
-from corotui.workflow.setup_errors import remedy_commands
+from corotui.workflow.setup.setup_errors import remedy_commands
+from corotui.workflow.setup.step_status import needs_probe
 from corotui.workflow.state import MemberEdit, NodeStatus, PowerCheck, Step, WorkflowState
-from corotui.workflow.step_status import needs_probe
 from corotui.workflow.workflow import Workflow
 from tests.support import failover_states, fencing_states
 from tests.support.console_states import CONF

@@ -8,8 +8,8 @@ from corotui.diagnosis.review.model import LastTest, TrialStatus
 from corotui.stack.pacemaker.cib import Cib, FenceDevice
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.power.matrix import PowerCell, PowerMatrix, PowerProblem, PowerReason, PowerState
+from corotui.workflow.setup.step_status import step_statuses
 from corotui.workflow.state import PowerCheck, Step, WorkflowState
-from corotui.workflow.step_status import step_statuses
 from tests.support import overviews, reviews
 from tests.support.states import NAMES, NOW
 

@@ -2,8 +2,8 @@
 
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.model import Incident
-from corotui.stack.logs.model import LogLine, LogSet, LogSource, NodeLogs
-from corotui.stack.logs.parser import parse_events
+from corotui.logs.model import LogLine, LogSet, LogSource, NodeLogs
+from corotui.logs.parser import parse_events
 
 START = 1_790_000_000.0
 NAMES = {1: "a", 2: "b", 3: "c"}

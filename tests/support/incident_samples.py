@@ -11,8 +11,8 @@ from corotui.diagnosis.incidents.model import (
     TimelineEntry,
     TriggerKind,
 )
-from corotui.stack.logs.model import GapKind, LogGap, LogLine, LogSource, NodeLogs
-from corotui.stack.logs.parser import parse_event
+from corotui.logs.model import GapKind, LogGap, LogLine, LogSource, NodeLogs
+from corotui.logs.parser import parse_event
 from tests.support.states import NAMES, NOW
 
 START = NOW - 3600

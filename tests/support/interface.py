@@ -23,9 +23,9 @@ from corotui.cluster.events import ignore_event
 from corotui.conf.codes import CODES
 from corotui.console.keymap.actions import key_table
 from corotui.directory.directory import Directory
+from corotui.logs.messages.glossary import load_finding_codes
 from corotui.monitor.events.hooks import message, read_hooks
 from corotui.monitor.model import DeviceView
-from corotui.stack.messages.glossary import load_finding_codes
 from corotui.workflow.state import Step
 from tests.support import changing_rings as rings
 from tests.support.console_scenes import PANES

@@ -6,8 +6,8 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 
-from corotui.stack.logs.model import LogSet
-from corotui.stack.logs.parser import parse_events
+from corotui.logs.model import LogSet
+from corotui.logs.parser import parse_events
 from tests.support.incident_logs import START, shifted
 
 _TRANSITION = """

@@ -10,7 +10,7 @@ from corotui.engine.approve.refusal import Override
 from corotui.engine.outcome import Outcome
 from corotui.ssh.prompts import NonInteractive
 from corotui.ssh.shell import Shell
-from corotui.workflow.fix_plan import FixPlan
+from corotui.workflow.changes.fix_plan import FixPlan
 from corotui.workflow.workflow import Workflow
 from tests.support.fake_dependencies import FakeConnections, gatherer, probe_without_tools, use
 from tests.support.rollout.approved import with_flags

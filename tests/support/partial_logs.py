@@ -7,23 +7,13 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from corotui.diagnosis.incidents.analysis import analyse
-from corotui.diagnosis.incidents.model import (
-    Confidence,
-    Downtime,
-    DowntimeEnding,
-    FenceOutcome,
-    Fencing,
-    Incident,
-    IncidentReport,
-    PreventionKind,
-    Trigger,
-    TriggerKind,
-)
-from corotui.stack.logs.assemble import assemble, scan_text
-from corotui.stack.logs.dating import LogClock
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import LogEvent, LogSet
-from corotui.stack.logs.parser import KEY_PHRASES, PROGRAMS, parse_events
+from corotui.diagnosis.incidents.model import Incident, IncidentReport, PreventionKind, Trigger, TriggerKind
+from corotui.logs.dating import LogClock
+from corotui.logs.files.assemble import assemble, scan_text
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent, LogSet
+from corotui.logs.parser import KEY_PHRASES, PROGRAMS, parse_events
+from corotui.past.statements import Confidence, Downtime, DowntimeEnding, FenceOutcome, Fencing
 
 Logs = Mapping[str, Sequence[str]]
 DAMAGES = ("remove-log", "cut-end", "cut-start", "excerpt", "drop-lines")

@@ -11,7 +11,7 @@ from corotui.cluster.finding import NODE_UNREACHABLE, Finding, Severity
 from corotui.engine.cycle.model import NodeCycle, ServiceMove
 from corotui.engine.record.journal import JournalEntry, RunRecord, RunState
 from corotui.monitor.changes.unfinished import UnfinishedChange, with_unfinished_findings
-from corotui.workflow.reboot_status import reboot_status
+from corotui.workflow.changes.reboot_status import reboot_status
 from corotui.workflow.state import Progress, ProgressKind, WorkflowState
 from tests.support import console_states, overviews
 from tests.support.states import NAMES, NOW

@@ -27,9 +27,6 @@ from corotui.changes.config.plan.services import make_service_plan
 from corotui.changes.config.plan.upgrade import make_upgrade_plan
 from corotui.cli.main import main
 from corotui.conf.document import Document, parse
-from corotui.diagnosis.resets.model import NodeStack, StackQuery
-from corotui.diagnosis.resets.risks import transition_risks
-from corotui.diagnosis.resets.unknowns import stack_unknowns
 from corotui.diagnosis.review.evaluate import make_review
 from corotui.diagnosis.review.evidence import ReviewEvidence
 from corotui.diagnosis.review.model import SingleFailure
@@ -45,6 +42,9 @@ from corotui.monitor.model import NodeView
 from corotui.monitor.pacemaker_checks.findings import with_pacemaker
 from corotui.monitor.proxmox.ha import HaStatus
 from corotui.monitor.quorum_device.qdevice import find_qdevice_faults
+from corotui.resets.model import NodeStack, StackQuery
+from corotui.resets.risks import transition_risks
+from corotui.resets.unknowns import stack_unknowns
 from corotui.setup.network import findings as network
 from corotui.setup.network.probe_report import report_probe
 from corotui.setup.network.probing.observations import Observations, PairObservation

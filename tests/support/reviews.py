@@ -3,12 +3,12 @@
 from dataclasses import replace
 from ipaddress import ip_address, ip_network
 
-from corotui.diagnosis.resets.model import NodeStack, Stack
-from corotui.diagnosis.resets.transition import CorosyncSettings
 from corotui.diagnosis.review.evaluate import make_review
 from corotui.diagnosis.review.evidence import ReviewEvidence
 from corotui.diagnosis.review.failures import list_failures
 from corotui.monitor.model import DeviceView, NodeView, Ring
+from corotui.resets.model import NodeStack, Stack
+from corotui.resets.transition import CorosyncSettings
 from corotui.stack.facts.model import Address, Interface, NodeFacts, Route
 from corotui.stack.pacemaker.cib import FenceDevice
 from corotui.stack.pacemaker.cib_xml import CibCopy

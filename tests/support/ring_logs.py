@@ -6,7 +6,7 @@ from corotui.directory.directory import Directory
 from corotui.monitor.history.store import HistoryEntry, RingHistory, Watched
 from corotui.monitor.model import Ring
 from corotui.monitor.stability.assessment import logged_past
-from corotui.monitor.stability.model import DisturbanceKind, RingPast
+from corotui.past.ring.model import DisturbanceKind, RingPast
 from tests.support import scrapes
 from tests.support.stability import node_log, series, with_timers
 

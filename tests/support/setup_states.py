@@ -5,9 +5,9 @@ from dataclasses import replace
 from corotui.conf.document import parse
 from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.setup.network.probe_report import report_probe
-from corotui.workflow.findings import evaluate_state
-from corotui.workflow.next_action import main_action
-from corotui.workflow.probe_paths import paths_to_probe
+from corotui.workflow.setup.findings import evaluate_state
+from corotui.workflow.setup.next_action import main_action
+from corotui.workflow.setup.probe_paths import paths_to_probe
 from tests.support.simulated_probe import simulate
 from tests.support.states import NAMES, checked, facts, plan, workflow_state
 

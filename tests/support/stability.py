@@ -9,19 +9,20 @@ from pathlib import Path
 
 from corotui.monitor.model import LinkView, Ring
 from corotui.monitor.stability.assessment import assess
-from corotui.monitor.stability.model import (
+from corotui.monitor.stability.readings import READING_INTERVAL
+from corotui.monitor.stability.ring_log import parse_ring_log
+from corotui.past.periods import Period
+from corotui.past.ring.model import (
     WEEK,
     Disturbance,
     DisturbanceCause,
     DisturbanceKind,
     NodeLoad,
-    Period,
     RingPast,
     RingReading,
     ServiceTransition,
 )
-from corotui.monitor.stability.readings import READING_INTERVAL
-from corotui.monitor.stability.ring_log import NodeLog, parse_ring_log
+from corotui.past.ring.node_log import NodeLog
 
 RECORDINGS = Path(__file__).parent.parent / "fixtures/stability"
 TIMERS = {

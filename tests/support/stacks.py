@@ -4,12 +4,12 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from corotui.changes.config.plan.services import make_service_plan
-from corotui.diagnosis.resets.model import NodeStack
 from corotui.engine.nodes.service import PacemakerState
 from corotui.engine.nodes.snapshot import NodeSnapshot
 from corotui.engine.predict.situation import Situation
 from corotui.engine.requests import ServiceRequest
 from corotui.monitor.model import NodeView, Ring
+from corotui.resets.model import NodeStack
 from corotui.stack.pacemaker.cib import Cib, FenceDevice
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerNode, PacemakerStatus

@@ -15,8 +15,8 @@ from corotui.engine.approve.refusal import Refusal
 from corotui.engine.nodes.node_plan import ConfAction, NodePlan
 from corotui.setup.network.model import Endpoint, LinkProposal
 from corotui.stack.facts.model import Address, Clock, Corosync, Disk, File, Interface, NodeFacts, Os
+from corotui.workflow.setup.step_status import step_statuses
 from corotui.workflow.state import NodeStatus, Step, StepState, WorkflowState
-from corotui.workflow.step_status import step_statuses
 
 NOW = 1_700_000_000.0
 SSH = Ssh(user="ec2-user", sudo=True)

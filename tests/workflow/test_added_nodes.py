@@ -6,11 +6,11 @@ import pytest
 
 from corotui.setup.network.probing.observe import settings
 from corotui.stack.facts.model import Firewall, PackageCheck, PackageUse, PortUse
-from corotui.workflow.next_action import NextActionKind
-from corotui.workflow.probe_paths import paths_to_probe
-from corotui.workflow.setup_errors import fixable_errors, setup_notes, setup_refusals
+from corotui.workflow.setup.next_action import NextActionKind
+from corotui.workflow.setup.probe_paths import paths_to_probe
+from corotui.workflow.setup.setup_errors import fixable_errors, setup_notes, setup_refusals
+from corotui.workflow.setup.step_status import needs_probe, open_step_before, step_status
 from corotui.workflow.state import MemberEdit, Step, StepState
-from corotui.workflow.step_status import needs_probe, open_step_before, step_status
 from tests.support.setup_states import KNET, UDPU, conf_of, corosync, enter, evaluated, machines, probed
 from tests.support.simulated_probe import SimulatedFault, into, out_of
 from tests.support.states import NAMES

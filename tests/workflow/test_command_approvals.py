@@ -20,8 +20,8 @@ from corotui.directory import approvals
 from corotui.directory.known_clusters import user_state_folder
 from corotui.errors import RefusedError, UsageError
 from corotui.monitor.services.client_probe import configured_probe
-from corotui.workflow.command_approvals import CommandApprovals, require_shown_whole
-from corotui.workflow.fix_plan import FixPlan
+from corotui.workflow.changes.command_approvals import CommandApprovals, require_shown_whole
+from corotui.workflow.changes.fix_plan import FixPlan
 from tests.support import overviews
 from tests.support.open_console import console
 

@@ -10,12 +10,12 @@ from corotui.cluster.model import Install, InstallMethod
 from corotui.engine.approve.refusal import Override, Refusal
 from corotui.monitor.model import Ring
 from corotui.stack.facts.model import Cloud, NodeFacts
-from corotui.workflow.findings import collect_findings
-from corotui.workflow.fix_plan import installation_plan
-from corotui.workflow.next_action import NextActionKind, main_action
-from corotui.workflow.setup_errors import fixable_errors
+from corotui.workflow.changes.fix_plan import installation_plan
+from corotui.workflow.setup.findings import collect_findings
+from corotui.workflow.setup.next_action import NextActionKind, main_action
+from corotui.workflow.setup.setup_errors import fixable_errors
+from corotui.workflow.setup.step_status import step_status, step_statuses
 from corotui.workflow.state import Progress, ProgressKind, StateChanges, Step, StepState, WorkflowState
-from corotui.workflow.step_status import step_status, step_statuses
 from tests.support.conf_environment import CONF
 from tests.support.conf_environment import facts as addressed
 from tests.support.states import CLUSTER, at, facts, finding, link, plan, step_states, workflow_state

@@ -19,7 +19,7 @@ from corotui.ssh.openssh import SshTarget, known_keys, remember_key
 from corotui.ssh.prompts import NonInteractive, Secret
 from corotui.ssh.reachability import SshRoute, first_open
 from corotui.stack.facts.model import NodeFacts
-from corotui.workflow.members import with_ssh_defaults
+from corotui.workflow.changes.members import with_ssh_defaults
 from corotui.workflow.unsaved import UnsavedWorkflow
 from corotui.workflow.workflow import Workflow
 from tests.support.discovery import answering, fake_network, nodelist_conf

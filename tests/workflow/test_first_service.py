@@ -16,7 +16,7 @@ from corotui.monitor.model import RingEvent
 from corotui.monitor.verdict.decide import cluster_verdict
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.resource_config import ResourceConfig
-from corotui.workflow.first_service import ServiceStage, example_address, last_move, service_stage
+from corotui.workflow.setup.first_service import ServiceStage, example_address, last_move, service_stage
 from corotui.workflow.state import AddressCheck
 from tests.support import fencing_states
 from tests.support.overviews import DB, VIP, with_services

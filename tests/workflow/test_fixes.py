@@ -10,9 +10,6 @@ from corotui.changes.fix import impact as fix_impact
 from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import CopyAuthkey, CopyConf, Finding, PacemakerChange, Remedy, Severity
 from corotui.diagnosis.doctor.checks.shared.remedies import reload_remedy
-from corotui.diagnosis.resets.consequences import Layer, Reset, ResetReason, StackRisk
-from corotui.diagnosis.resets.model import StackQuery
-from corotui.diagnosis.resets.sbd import Sbd
 from corotui.directory.directory import Directory
 from corotui.engine.approve.approval import all_overrides, approve, refusals_of, required_flags
 from corotui.engine.nodes import service, snapshot
@@ -34,12 +31,15 @@ from corotui.engine.status import RolloutStatus
 from corotui.errors import NodeUnreachableError, PlanChangedError, RefusedError, WorkError
 from corotui.monitor import query as ring_query
 from corotui.monitor.model import Ring
+from corotui.resets.consequences import Layer, Reset, ResetReason, StackRisk
+from corotui.resets.model import StackQuery
+from corotui.resets.sbd import Sbd
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.data_loss import DataEffect, DataImpact
 from corotui.stack.pacemaker.graph import Action, ActionKind
 from corotui.stack.pacemaker.simulation import Simulation
-from corotui.workflow.failed_fixes import read_failed_fixes
-from corotui.workflow.fix_plan import FixPlan, combined_impact
+from corotui.workflow.changes.failed_fixes import read_failed_fixes
+from corotui.workflow.changes.fix_plan import FixPlan, combined_impact
 from corotui.workflow.workflow import Workflow
 from tests.support import stacks
 from tests.support.fake_dependencies import FakeConnections, gatherer

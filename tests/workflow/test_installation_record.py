@@ -8,7 +8,7 @@ import pytest
 
 from corotui.cluster.events import CommandOutput, ProgressState, StepChanged
 from corotui.errors import WorkError
-from corotui.workflow.next_action import NextActionKind, main_action
+from corotui.workflow.setup.next_action import NextActionKind, main_action
 from corotui.workflow.state import ProgressKind
 from tests.support.open_workflow import opened
 

@@ -13,8 +13,8 @@ from corotui.directory.directory import Directory
 from corotui.errors import RefusedError, UsageError
 from corotui.setup.network.proposals import propose_links
 from corotui.stack.facts.model import Cloud, Corosync, NodeFacts
-from corotui.workflow.link_selection import address_on_link, conf_from_links
-from corotui.workflow.next_action import NextActionKind, main_action
+from corotui.workflow.setup.link_selection import address_on_link, conf_from_links
+from corotui.workflow.setup.next_action import NextActionKind, main_action
 from corotui.workflow.state import Step
 from corotui.workflow.workflow import Workflow
 from tests.support.command_line import CommandLine

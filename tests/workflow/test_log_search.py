@@ -10,9 +10,9 @@ from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.subject import Role
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
-from corotui.monitor.stability.ring_log import NodeLog
+from corotui.past.ring.node_log import NodeLog
 from corotui.ssh.fanout import Shells
-from corotui.workflow.log_search import LogSearch
+from corotui.workflow.diagnosis.log_search import LogSearch
 from tests.support.fake_shell import FakeShell, Reply
 from tests.support.ring_outputs import node_view
 
@@ -25,14 +25,14 @@ PROBLEM = Finding(Severity.ERROR, "resource-failed", "", role=Role.PROBLEM, basi
 @pytest.fixture
 def searched(monkeypatch: pytest.MonkeyPatch) -> AsyncMock:
     double = AsyncMock()
-    monkeypatch.setattr("corotui.workflow.log_search.find_incidents", double)
+    monkeypatch.setattr("corotui.workflow.diagnosis.log_search.find_incidents", double)
     return double
 
 
 @pytest.fixture
 def quick_test(monkeypatch: pytest.MonkeyPatch) -> AsyncMock:
     double = AsyncMock(return_value=True)
-    monkeypatch.setattr("corotui.workflow.log_search.is_quiet", double)
+    monkeypatch.setattr("corotui.workflow.diagnosis.log_search.is_quiet", double)
     return double
 
 

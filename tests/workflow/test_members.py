@@ -17,9 +17,9 @@ from corotui.engine.record.journal import Journal
 from corotui.engine.status import RolloutStatus
 from corotui.errors import PlanChangedError, UsageError
 from corotui.ssh.fanout import Shells
-from corotui.workflow import earlier_files
-from corotui.workflow.earlier_files import read_files
-from corotui.workflow.members import free_nodeid
+from corotui.workflow.changes import earlier_files
+from corotui.workflow.changes.earlier_files import read_files
+from corotui.workflow.changes.members import free_nodeid
 from corotui.workflow.workflow import Workflow
 from tests.support.fake_dependencies import FakeConnections, gatherer, use
 from tests.support.open_workflow import opened, planned_setup, recovered, rolled_out

@@ -12,9 +12,9 @@ from corotui.conf.document import conf_nodes, parse
 from corotui.directory.directory import Directory
 from corotui.errors import UsageError
 from corotui.stack.facts.model import NodeFacts
-from corotui.workflow.members import with_login_of_members
-from corotui.workflow.new_nodes import host_names
-from corotui.workflow.next_action import NextAction, NextActionKind, run_action
+from corotui.workflow.changes.members import with_login_of_members
+from corotui.workflow.setup.new_nodes import host_names
+from corotui.workflow.setup.next_action import NextAction, NextActionKind, run_action
 from corotui.workflow.state import Step
 from corotui.workflow.workflow import Workflow
 from tests.support.conf_examples import TWO, conf

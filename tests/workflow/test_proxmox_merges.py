@@ -12,17 +12,17 @@ from corotui.cluster.basis import SEEN
 from corotui.cluster.destination import NodeEntry
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.model import Node
-from corotui.diagnosis.resets.proxmox import ProxmoxHa
 from corotui.engine.approve.approval import all_overrides, approve, refusals_of
 from corotui.engine.nodes import snapshot
 from corotui.engine.requests import ServiceRequest
 from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError, WorkError
+from corotui.resets.proxmox import ProxmoxHa
 from corotui.ssh.file_scripts import sha256_of
 from corotui.stack.facts.gather import PROXMOX
 from corotui.stack.facts.model import NodeFacts
 from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
-from corotui.workflow import fixes
+from corotui.workflow.changes import fixes
 from corotui.workflow.pull import Pull
 from corotui.workflow.workflow import Workflow
 from tests.support.fake_dependencies import gatherer

@@ -11,7 +11,7 @@ from corotui.engine.record.journal import Journal
 from corotui.monitor.changes.outside import Baseline, Nodelist, find_outside_changes
 from corotui.stack.facts.model import Corosync, File, NodeFacts
 from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState
-from corotui.workflow.earlier_files import read_files
+from corotui.workflow.changes.earlier_files import read_files
 from corotui.workflow.imported_nodes import candidate_nodes
 from corotui.workflow.new_directory import record_found_conf
 from corotui.workflow.peer_hosts import listed_nodes

@@ -18,7 +18,7 @@ from corotui.engine.requests import ConfRequest
 from corotui.errors import CorotuiError, RefusedError, WorkError, known_errors
 from corotui.ssh.fanout import NodeResults
 from corotui.stack.facts.model import NodeFacts
-from corotui.workflow import qdevice
+from corotui.workflow.changes import qdevice
 from corotui.workflow.workflow import Workflow
 from tests.support.open_workflow import changed_device, opened, rolled_out
 from tests.support.rollout.machines import Machine
@@ -130,7 +130,7 @@ async def test_failed_qdevice_removal_restarts_the_device_while_nodes_are_still_
     failure: CorotuiError = WorkError("it does not start", node="node1", changed="")
     again = failing(failure, lambda: locked.append(directory.is_locked))
     monkeypatch.setattr(execute, "start_device", again)
-    monkeypatch.setattr("corotui.workflow.qdevice.device_host", lambda _: "10.0.0.9")
+    monkeypatch.setattr("corotui.workflow.changes.qdevice.device_host", lambda _: "10.0.0.9")
     notes: list[Event] = []
     workflow.subscribe(lambda _: None, notes.append)
     monkeypatch.setattr(Guard, "check_device_stop", lambda *_: None)  # these machines report no votes

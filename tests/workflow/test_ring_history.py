@@ -188,7 +188,7 @@ async def test_diagnosis_of_past_incident_maps_node_ids_to_names(
     async def past_logs(shells: Shells, since: float, until: float) -> Mapping[str, tuple[str, ...]]:
         return {"node1": (f"{datetime.fromtimestamp(AT, UTC).isoformat()} {LEFT}",)}
 
-    monkeypatch.setattr("corotui.workflow.past_diagnosis.past_logs", past_logs)
+    monkeypatch.setattr("corotui.workflow.diagnosis.past_diagnosis.past_logs", past_logs)
     directory = Directory.create(tmp_path / "db", "db")
     directory.add_node(*CLUSTER.nodes)
     workflow = opened(directory, recorded_nodes())

@@ -38,8 +38,8 @@ from corotui.setup.source.recipe import job_keys
 from corotui.setup.source.releases import releases_to_build
 from corotui.ssh.fanout import Shells
 from corotui.stack.facts.model import Address, Corosync, Interface, NodeFacts
-from corotui.workflow.findings import conf_findings
-from corotui.workflow.next_action import NextActionKind, main_action, run_action
+from corotui.workflow.setup.findings import conf_findings
+from corotui.workflow.setup.next_action import NextActionKind, main_action, run_action
 from corotui.workflow.state import Step, StepState, WorkflowState
 from corotui.workflow.workflow import Workflow
 from tests.support.fake_dependencies import gatherer, use

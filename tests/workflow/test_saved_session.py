@@ -14,8 +14,9 @@ from corotui.directory.directory import Directory
 from corotui.engine.record.journal import Journal
 from corotui.errors import FileError, LockedError
 from corotui.stack.facts.model import Corosync
-from corotui.workflow import earlier_files, saved_session
-from corotui.workflow.earlier_files import read_files
+from corotui.workflow import saved_session
+from corotui.workflow.changes import earlier_files
+from corotui.workflow.changes.earlier_files import read_files
 from corotui.workflow.saved_session import SavedSession
 from corotui.workflow.workflow import Workflow
 from tests.support.open_workflow import applied, opened, recovered, rolled_out

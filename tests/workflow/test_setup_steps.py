@@ -8,8 +8,6 @@ import pytest
 
 from corotui.cluster.events import Connection
 from corotui.cluster.model import Install, InstallMethod, Ssh
-from corotui.console.render.layout import RenderContext, plain_text
-from corotui.console.render.prerequisites import check_result, render_checks
 from corotui.directory.directory import Directory
 from corotui.engine.approve.approval import approve
 from corotui.engine.approve.refusal import Override
@@ -19,11 +17,13 @@ from corotui.monitor.changes.outside import Baseline, Nodelist, find_outside_cha
 from corotui.setup.network.probing.observations import EndState
 from corotui.setup.prerequisites.table import PREREQUISITES
 from corotui.stack.facts.model import Address, Corosync, Disk, Firewall, Interface, PortUse, Service
-from corotui.workflow.next_action import NextActionKind
-from corotui.workflow.probe_paths import paths_to_probe
-from corotui.workflow.setup_errors import fixable_errors, setup_notes, setup_refusals
+from corotui.views.layout import RenderContext, plain_text
+from corotui.views.prerequisites import check_result, render_checks
+from corotui.workflow.setup.next_action import NextActionKind
+from corotui.workflow.setup.probe_paths import paths_to_probe
+from corotui.workflow.setup.setup_errors import fixable_errors, setup_notes, setup_refusals
+from corotui.workflow.setup.step_status import needs_probe, open_step_before, step_status
 from corotui.workflow.state import Step, StepState
-from corotui.workflow.step_status import needs_probe, open_step_before, step_status
 from tests.support.open_workflow import opened
 from tests.support.setup_states import KNET, UDPU, conf_of, corosync, enter, evaluated, machines, probed
 from tests.support.simulated_probe import into, simulate

@@ -9,7 +9,7 @@ from corotui.setup.source.build_plan import plan_from_facts
 from corotui.setup.source.oldest_release import release_for
 from corotui.setup.source.releases import releases_to_build
 from corotui.stack.facts.model import Corosync
-from corotui.workflow.software import InstallChoice, describe_build, install_obstacle, why_not_built
+from corotui.workflow.setup.software import InstallChoice, describe_build, install_obstacle, why_not_built
 from corotui.workflow.state import WorkflowState
 from tests.support.states import CLUSTER, NAMES, facts, workflow_state
 

@@ -221,7 +221,7 @@ async def test_bug_in_the_diagnosis_is_reported_once_and_monitoring_continues(sc
 @pytest.mark.parametrize(
     "function",
     [
-        "corotui.workflow.announcements.diagnosed_event",
+        "corotui.workflow.diagnosis.announcements.diagnosed_event",
         "corotui.workflow.ring.fill_last_gap",
         "corotui.workflow.log_events.LogEventReader.read",
         "corotui.monitor.history.record.make_sample",
@@ -246,7 +246,7 @@ async def test_bug_in_background_work_does_not_end_monitoring(
 
 
 async def test_diagnosis_does_not_log_in_to_the_qnetd_host(scene: Scene, monkeypatch) -> None:
-    monkeypatch.setattr("corotui.workflow.examiner.examine_qnetd", Mock(side_effect=AssertionError))
+    monkeypatch.setattr("corotui.workflow.diagnosis.examiner.examine_qnetd", Mock(side_effect=AssertionError))
     doctor = SlowDoctor()
     scene.stop_node3()
     async with scene.watching():

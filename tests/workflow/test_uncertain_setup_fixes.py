@@ -9,12 +9,12 @@ from corotui.conf.generate import ClusterSpec, NodeSpec, generate_conf
 from corotui.setup.network.probe_report import report_probe
 from corotui.setup.network.probing.observations import SendError
 from corotui.stack.facts.model import Firewall
-from corotui.workflow.findings import evaluate_state
-from corotui.workflow.next_action import NextActionKind, main_action
-from corotui.workflow.probe_paths import paths_to_probe
-from corotui.workflow.setup_errors import describe_fix, fixable_errors, setup_refusals
+from corotui.workflow.setup.findings import evaluate_state
+from corotui.workflow.setup.next_action import NextActionKind, main_action
+from corotui.workflow.setup.probe_paths import paths_to_probe
+from corotui.workflow.setup.setup_errors import describe_fix, fixable_errors, setup_refusals
+from corotui.workflow.setup.step_status import step_status
 from corotui.workflow.state import Step
-from corotui.workflow.step_status import step_status
 from tests.support.simulated_probe import into, simulate
 from tests.support.states import NAMES, checked, plan, workflow_state
 

@@ -15,10 +15,10 @@ from corotui.monitor.membership import merge_views
 from corotui.monitor.model import NodeView
 from corotui.monitor.query import unreachable_view
 from corotui.workflow.clusters import ClusterOverview
-from corotui.workflow.draft_conf import is_draft, is_draft_outdated
-from corotui.workflow.draft_update import updated_draft
-from corotui.workflow.findings import evaluate_state
-from corotui.workflow.link_selection import proposed_conf
+from corotui.workflow.setup.draft_conf import is_draft, is_draft_outdated
+from corotui.workflow.setup.draft_update import updated_draft
+from corotui.workflow.setup.findings import evaluate_state
+from corotui.workflow.setup.link_selection import proposed_conf
 from corotui.workflow.state import NodeStatus, WorkflowState
 from tests.support.console_states import view
 from tests.support.states import NAMES, NOW, facts, workflow_state

@@ -8,9 +8,9 @@ from corotui.cluster.gaps import FailureKind, QueryGap, ToolFailure, Topic
 from corotui.cluster.model import Install
 from corotui.stack.facts.model import PackageCheck, PackageUse, Service
 from corotui.stack.facts.startup import parse_startup
-from corotui.workflow.setup_errors import setup_notes, setup_refusals
+from corotui.workflow.setup.setup_errors import setup_notes, setup_refusals
+from corotui.workflow.setup.step_status import open_step_before, step_status
 from corotui.workflow.state import Step, StepState
-from corotui.workflow.step_status import open_step_before, step_status
 from tests.support.setup_states import KNET, conf_of, corosync, evaluated, machines
 from tests.support.states import facts
 

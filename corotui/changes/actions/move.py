@@ -16,10 +16,10 @@ from corotui.cluster.commands import command
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.cluster.short_names import short_name
-from corotui.diagnosis.resets.consequences import StackRisk
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.predict.sample import Sample
 from corotui.engine.predict.takeovers import refuse_scale_out
+from corotui.resets.consequences import StackRisk
 from corotui.stack.pacemaker.addresses import ADDRESS_STAYS
 from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.cib import Cib

@@ -22,7 +22,6 @@ from corotui.changes.actions.settings import plan_cleanup, plan_maintenance, pla
 from corotui.changes.actions.target import interrupted_setback
 from corotui.changes.config.plan.returning_data import check_starts
 from corotui.classes import dataclass
-from corotui.diagnosis.resets.consequences import StackRisk
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.predict.actual_state import AS_RECORDED, ActualState, read_actual_state
 from corotui.engine.predict.data import data_impacts, with_replicas_of
@@ -40,6 +39,7 @@ from corotui.engine.predict.takeovers import agent_warnings, has_election, locke
 from corotui.errors import WorkError
 from corotui.monitor.expected import expected_ring
 from corotui.monitor.services.client_probe import configured_probe
+from corotui.resets.consequences import StackRisk
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.commands import scenario_commands

@@ -7,15 +7,16 @@ from corotui.changes.failover_test.model import CaseResult, LoggedEvidence
 from corotui.changes.failover_test.run import FailoverRun
 from corotui.cluster.phrasing import excerpt
 from corotui.diagnosis.incidents.analysis import analyse_index
-from corotui.diagnosis.incidents.index import TIME, EventIndex
-from corotui.diagnosis.incidents.live import SlowNodePolicy, collect_logs, seconds_ahead
-from corotui.diagnosis.incidents.model import FenceOutcome, Incident
-from corotui.diagnosis.incidents.presentation import quoted_lines
-from corotui.diagnosis.incidents.text import cause_text
+from corotui.diagnosis.incidents.live.collect import SlowNodePolicy, collect_logs, seconds_ahead
+from corotui.diagnosis.incidents.model import Incident
+from corotui.diagnosis.incidents.text.incident import cause_text
+from corotui.diagnosis.incidents.text.presentation import quoted_lines
 from corotui.errors import CorotuiError, is_known_error
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.masking import LogMask
-from corotui.stack.logs.model import LogEvent, LogSet
+from corotui.logs.kinds import LogKind
+from corotui.logs.masking import LogMask
+from corotui.logs.model import LogEvent, LogSet
+from corotui.past.index import TIME, EventIndex
+from corotui.past.statements import FenceOutcome
 
 _MAX_LINES = 16
 _MAX_LENGTH = 300  # characters of a line

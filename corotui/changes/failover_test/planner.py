@@ -10,7 +10,6 @@ from corotui.changes.failover_test.inputs import FailoverInputs
 from corotui.changes.failover_test.model import CaseChoice, CasePlan, FailoverPlan, FailoverRequest
 from corotui.changes.failover_test.power import refuse_power_problems
 from corotui.changes.failover_test.text import plan_sentences
-from corotui.diagnosis.resets.consequences import Reset, ResetReason, StackRisk
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.cycle.model import NodeCycle
 from corotui.engine.cycle.moves import SimulatedCycles, move_warnings, refuse_unmanaged, simulate_cycles
@@ -25,6 +24,7 @@ from corotui.engine.predict.service_impacts import simulated_impacts
 from corotui.engine.predict.stages import Stage
 from corotui.engine.predict.takeovers import takeover_risks
 from corotui.errors import WorkError
+from corotui.resets.consequences import Reset, ResetReason, StackRisk
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.data_loss import DataImpact, crash_impacts, worst_data_impacts
 from corotui.stack.pacemaker.placement import instance_node, leading_resource

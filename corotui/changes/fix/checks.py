@@ -6,7 +6,6 @@ from collections.abc import Iterator, Sequence
 from corotui.changes.config.plan.returning_data import refuse_fatal_start
 from corotui.classes import dataclass
 from corotui.cluster.finding import PacemakerChange, Remedy
-from corotui.diagnosis.resets.consequences import StackRisk
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.declaration import Declaration, OtherSources, Remainder, check_declaration
 from corotui.engine.guard import CHECK_FAILED
@@ -14,6 +13,7 @@ from corotui.engine.predict.assumptions import Assumptions
 from corotui.engine.predict.resets import stack_of
 from corotui.engine.predict.situation import Situation
 from corotui.monitor.data_at_stake import data_at_stake
+from corotui.resets.consequences import StackRisk
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.data_loss import DataEffect, DataImpact
 from corotui.stack.pacemaker.query import fetch_cib

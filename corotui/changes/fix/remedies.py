@@ -16,6 +16,7 @@ from corotui.cluster.text import lines_of
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
 from corotui.conf.summary import file_mode
 from corotui.errors import CommandError, CommandTimeoutError, CorotuiError, WorkError
+from corotui.logs.messages.start_reasons import AUTHKEY, causal_lines, match_reason
 from corotui.monitor.tools import reload_error
 from corotui.patterns import regex
 from corotui.ssh import file_scripts
@@ -23,7 +24,6 @@ from corotui.ssh.fanout import Shells, StopRequest, on_each, run_to_safe_point
 from corotui.ssh.lock import ClusterLock
 from corotui.ssh.remote_script import WHILE_RUNNING, RemoteScript
 from corotui.ssh.shell import CommandResult, Shell
-from corotui.stack.messages.start_reasons import AUTHKEY, causal_lines, match_reason
 
 LIMIT = 1800.0
 """The timeout for one command, in seconds. A package manager on a slow connection takes many minutes."""

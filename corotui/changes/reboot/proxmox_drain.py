@@ -20,11 +20,11 @@ from corotui.changes.config.proxmox.ha_rules import read_rules
 from corotui.changes.config.proxmox.steps import HaPause, PauseMethod
 from corotui.changes.reboot.proxmox_plan import is_set_aside
 from corotui.changes.reboot.run import RebootRun
-from corotui.diagnosis.resets.proxmox import ArmState
 from corotui.engine.cycle.model import NodeCycle
 from corotui.engine.cycle.run import SurpriseError
 from corotui.engine.observe.waits import HaltedError
 from corotui.errors import CorotuiError, WorkError
+from corotui.resets.proxmox import ArmState
 from corotui.stack.replication.ceph import query_ceph
 
 MIGRATION_LIMIT = 12 * 3600.0

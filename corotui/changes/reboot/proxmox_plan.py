@@ -9,10 +9,10 @@ from corotui.changes.config.proxmox.ha_placement import GuestPlacement
 from corotui.changes.config.proxmox.ha_rules import HaRules
 from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_list
-from corotui.diagnosis.resets.proxmox import ArmState
 from corotui.engine.approve.refusal import Override, Refusal
 from corotui.engine.cycle.model import NodeCycle
 from corotui.errors import WorkError
+from corotui.resets.proxmox import ArmState
 from corotui.ssh.fanout import Shells, on_each
 from corotui.stack.replication.ceph import CephAnswer, query_ceph
 

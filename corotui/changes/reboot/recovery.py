@@ -19,7 +19,6 @@ from corotui.changes.reboot.record import NodeProgress, RebootRecord
 from corotui.changes.reboot.refusals import refuse_impact, refuse_missing_successors, refuse_problems
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.redaction import password_spans
-from corotui.diagnosis.resets.consequences import ResetReason
 from corotui.engine.approve.recovery_plan import RecoveryAction, RecoveryPlan
 from corotui.engine.cycle.model import NodeCycle
 from corotui.engine.cycle.moves import moves_of
@@ -42,6 +41,7 @@ from corotui.errors import CorotuiError
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.health import HealthKind, HealthProblem, pacemaker_problems, ring_problems
 from corotui.patterns import regex
+from corotui.resets.consequences import ResetReason
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.scenario import Scenario
 

@@ -6,14 +6,14 @@ from corotui.changes.reboot.model import RebootRequest
 from corotui.cluster.commands import ServiceManager, command
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.cluster.redaction import password_spans
-from corotui.diagnosis.resets.consequences import ResetReason
-from corotui.diagnosis.resets.reset_text import describe_resets, group_resets
 from corotui.engine.approve.overrides import NO_SUCCESSOR
 from corotui.engine.approve.refusal import Override, Refusal
 from corotui.engine.cycle.model import NodeCycle
 from corotui.engine.predict.impact import Impact
 from corotui.monitor.health import DEGRADED, HealthKind, HealthProblem, describe_problems
 from corotui.monitor.model import Ring
+from corotui.resets.consequences import ResetReason
+from corotui.resets.reset_text import describe_resets, group_resets
 from corotui.stack.facts.model import NodeFacts
 
 COMMAND_PASSWORD = "command-password"  # noqa: S105 - a finding code

@@ -10,10 +10,10 @@ from corotui.cli.host import open_cluster
 from corotui.cli.output import Output
 from corotui.cli.session import attempt_work
 from corotui.cluster.phrasing import format_datetime
-from corotui.stack.logs.past_times import parse_past
+from corotui.logs.past_times import parse_past
 lazy from corotui.cli.diagnosis import print_diagnosis
 lazy from corotui.cli.doctor_fix import run_fixes
-lazy from corotui.workflow.head_start import head_start
+lazy from corotui.workflow.diagnosis.head_start import head_start
 
 
 async def doctor(args: argparse.Namespace, out: Output) -> int:

@@ -11,6 +11,7 @@ from corotui.cli.option_help import explain_name
 from corotui.cli.output import Output, finding_lines
 from corotui.cluster.finding import PROBLEMS_ENDED, Finding, Severity
 from corotui.cluster.finding_codes import manual_hint
+from corotui.cluster.json_form import to_json_form
 from corotui.cluster.phrasing import format_count
 from corotui.conf import options
 from corotui.conf.constants import DEFAULT_RELEASE
@@ -19,16 +20,15 @@ from corotui.diagnosis.doctor.saved.missing_input import unread_outputs
 from corotui.diagnosis.doctor.saved.order import assessed
 from corotui.diagnosis.doctor.saved.results import IncidentResults, PartResults
 from corotui.errors import CorotuiError, FileError
-from corotui.monitor.json_form import to_json_form
+from corotui.logs.errors.sequence import as_outage
+from corotui.logs.errors.summary import LoggedMessage, explain_log_line
+from corotui.logs.files.material import Material
+from corotui.logs.gap_text import gap_text
+from corotui.logs.messages.dictionary import ExplainedMessage
+from corotui.logs.messages.explain import explain as explain_text
+from corotui.logs.messages.glossary import find_other_code, find_word, load_finding_codes
 from corotui.patterns import regex
 from corotui.setup.source.releases import read_manifest
-from corotui.stack import messages
-from corotui.stack.logs.gap_text import gap_text
-from corotui.stack.logs.material import Material
-from corotui.stack.logs.sequence import as_outage
-from corotui.stack.logs.summary import LoggedMessage, explain_log_line
-from corotui.stack.messages import ExplainedMessage
-from corotui.stack.messages.glossary import find_other_code, find_word, load_finding_codes
 lazy from corotui.diagnosis.doctor.saved.text_parts import check_parts
 
 _FILE_NAME = regex(r"\.{0,2}/\S*|\S+\.(?:log|txt|gz|bz2|xz|zst|zip|tar|tgz|csv|json)")
@@ -84,7 +84,7 @@ def _explain_word(found: tuple[str, str] | None, out: Output) -> bool:
 
 def _explanations(text: str) -> tuple[ExplainedMessage, ...]:
     """Return the entries for a code or key, or for a log line and the codes in it."""
-    found = messages.explain(text)
+    found = explain_text(text)
     if not found or not found[0].sentence:
         return found
     logged = explain_log_line(text)

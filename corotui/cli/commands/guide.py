@@ -9,11 +9,11 @@ from collections.abc import Sequence
 
 from corotui.cli import exit_codes
 from corotui.cli.output import Output, can_encode
-from corotui.console.render.layout import to_ascii
-from corotui.console.render.manual import render_section
 from corotui.errors import UsageError
 from corotui.manual import ManualMatch, ManualSection, page_topic, read_topic, search_manual
 from corotui.terminal import restoring_terminal
+from corotui.views.layout import to_ascii
+from corotui.views.manual import render_section
 
 _MAX_MATCHES = 5  # what fits in 24 lines
 

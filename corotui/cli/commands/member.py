@@ -22,7 +22,7 @@ from corotui.engine.outcome import Outcome
 from corotui.engine.requests import KeyRotationRequest
 from corotui.engine.status import RolloutStatus
 from corotui.errors import NOTHING_CHANGED, CorotuiError, UsageError, leaves
-from corotui.workflow.fix_plan import FixPlan
+from corotui.workflow.changes.fix_plan import FixPlan
 from corotui.workflow.workflow import Workflow
 
 

@@ -13,13 +13,13 @@ from corotui.cluster.finding import Finding, Severity, without_own_commands, wor
 from corotui.cluster.phrasing import format_count
 from corotui.conf.document import parse
 from corotui.conf.semantic_diff import diff_documents
-from corotui.console.render.findings import system_summary
-from corotui.console.render.network import render_network
-from corotui.console.render.prerequisites import render_checks
 from corotui.errors import CorotuiError, UsageError
 from corotui.stack.facts.interface_stack import InterfaceStack, format_speed, stack_of
 from corotui.stack.facts.model import Interface, IpNetwork, NodeFacts, describe_state, to_json
-from corotui.workflow.setup_errors import fixable_errors
+from corotui.views.findings import system_summary
+from corotui.views.network import render_network
+from corotui.views.prerequisites import render_checks
+from corotui.workflow.setup.setup_errors import fixable_errors
 from corotui.workflow.state import Step, WorkflowState
 from corotui.workflow.workflow import Workflow
 

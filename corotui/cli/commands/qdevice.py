@@ -21,8 +21,8 @@ from corotui.monitor.model import Ring
 from corotui.monitor.overview.text import describe_votes, voting_view
 from corotui.monitor.quorum import members_without_device
 from corotui.monitor.quorum_device.qdevice import QdeviceReport, day, find_qdevice_faults
-from corotui.workflow.members import with_ssh_defaults
-from corotui.workflow.qdevice import describe_device
+from corotui.workflow.changes.members import with_ssh_defaults
+from corotui.workflow.changes.qdevice import describe_device
 from corotui.workflow.workflow import Workflow
 
 _UNKNOWN = "unknown"

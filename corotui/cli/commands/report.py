@@ -15,7 +15,7 @@ from corotui.diagnosis.log_context.text import for_report
 from corotui.directory.directory import Directory
 from corotui.directory.files import write_private
 from corotui.errors import CorotuiError, UsageError, is_known_error, known_errors
-from corotui.workflow.bundle import make_bundle
+from corotui.workflow.diagnosis.bundle import make_bundle
 from corotui.workflow.workflow import Workflow
 
 _CONTENTS = (

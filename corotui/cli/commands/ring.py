@@ -19,14 +19,14 @@ from corotui.cli.host import open_cluster
 from corotui.cli.output import Output, print_note
 from corotui.cli.ring_output import print_ring
 from corotui.cli.session import open_directory, open_workflow
+from corotui.cluster.json_form import to_json_form
 from corotui.cluster.phrasing import format_age, format_clock, format_datetime
 from corotui.cluster.redaction import redact, redact_json
 from corotui.cluster.text import lines_of
-from corotui.console.render.layout import Row, plain_text
-from corotui.console.render.timeline import render_legend, render_timeline, timeline_cells
 from corotui.directory.directory import Directory
 from corotui.engine.record.journal import Journal
 from corotui.errors import UsageError, WorkError
+from corotui.logs.past_times import parse_past
 from corotui.monitor.events.hooks import hooked, read_hooks
 from corotui.monitor.events.kinds import EventFields, EventKind
 from corotui.monitor.events.resources import outages_in
@@ -41,16 +41,17 @@ from corotui.monitor.history.store import (
     stored_past,
     views_of,
 )
-from corotui.monitor.json_form import to_json_form
 from corotui.monitor.model import Ring, RingEvent
-from corotui.monitor.stability.merging import merged_past
-from corotui.monitor.stability.model import RingPast, clipped
 from corotui.monitor.stability.text import describe_missed, with_losses
 from corotui.monitor.stability.timeline import SPANS, make_axis, make_timeline, span_since
 from corotui.monitor.suspensions import Suspensions
 from corotui.monitor.verdict.decide import cluster_verdict
 from corotui.monitor.verdict.document import ring_document
-from corotui.stack.logs.past_times import parse_past
+from corotui.past.periods import clipped
+from corotui.past.ring.merging import merged_past
+from corotui.past.ring.model import RingPast
+from corotui.views.layout import Row, plain_text
+from corotui.views.timeline import render_legend, render_timeline, timeline_cells
 from corotui.workflow.workflow import Workflow
 
 

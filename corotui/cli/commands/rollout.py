@@ -24,8 +24,8 @@ from corotui.engine.record.generations import GenerationStore, describe_changes
 from corotui.engine.record.journal import Journal, describe_interrupted
 from corotui.engine.requests import ConfRequest
 from corotui.errors import UsageError
-from corotui.workflow.command_approvals import refuse_unapproved
-from corotui.workflow.fix_plan import FixPlan
+from corotui.workflow.changes.command_approvals import refuse_unapproved
+from corotui.workflow.changes.fix_plan import FixPlan
 from corotui.workflow.pull import UNSAVED_EDIT
 from corotui.workflow.workflow import Workflow
 

@@ -13,10 +13,10 @@ from corotui.monitor.links import without_links_of_absent_nodes
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.text import voting_view
 from corotui.monitor.services.coverage import describe_disabled_addresses
-from corotui.monitor.stability.model import RECENT
 from corotui.monitor.verdict.decide import cluster_verdict
 from corotui.monitor.verdict.document import ring_document
 from corotui.monitor.verdict.model import CheckState
+from corotui.past.ring.model import RECENT
 from corotui.workflow.workflow import Workflow
 lazy from corotui.cli.command_approval import approve_commands
 lazy from corotui.workflow.acknowledgements import ACKNOWLEDGED, record_acknowledgement

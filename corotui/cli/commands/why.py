@@ -15,10 +15,10 @@ from corotui.cli.incident_output import (
 )
 from corotui.cli.output import Output
 from corotui.cluster.short_names import full_name
-from corotui.diagnosis.incidents.report_file import check_report_path
 from corotui.diagnosis.incidents.selection import DEFAULT_PERIOD, NEAR, select
 from corotui.errors import UsageError
 from corotui.stack.pacemaker.query import query_remote_machines
+from corotui.views.incidents.report_file import check_report_path
 from corotui.workflow.workflow import Workflow
 
 

@@ -13,18 +13,18 @@ from corotui.cluster.short_names import full_name
 from corotui.diagnosis.doctor.assess.stored.for_incidents import with_kept_causes
 from corotui.diagnosis.incidents.analysis import analyse_index
 from corotui.diagnosis.incidents.file_errors import with_errors_in_files
-from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.model import IncidentReport
-from corotui.diagnosis.incidents.report_file import check_report_path
 from corotui.diagnosis.incidents.selection import NEAR, Question, known_nodes, select
 from corotui.errors import UsageError
-from corotui.stack.logs.error_lines import ErrorCollector
-from corotui.stack.logs.error_ranking import best_first, read_errors, related_errors
-from corotui.stack.logs.files import read_logs
-from corotui.stack.logs.model import LogSet
-from corotui.stack.logs.past_times import PastPeriod, parse_period
-from corotui.stack.logs.timestamps import parse_zone
-lazy from corotui.diagnosis.incidents.verification import verify_in_files
+from corotui.logs.errors.error_lines import ErrorCollector
+from corotui.logs.errors.error_ranking import best_first, read_errors, related_errors
+from corotui.logs.files.log_files import read_logs
+from corotui.logs.model import LogSet
+from corotui.logs.past_times import PastPeriod, parse_period
+from corotui.logs.timestamps import parse_zone
+from corotui.past.index import EventIndex
+from corotui.views.incidents.report_file import check_report_path
+lazy from corotui.diagnosis.incidents.live.verification import verify_in_files
 lazy from corotui.diagnosis.log_context.saved import new_lines_in_files
 
 _MAX_ERRORS = 3

@@ -16,9 +16,8 @@ from corotui.monitor.overview.grid import guest_rows
 from corotui.monitor.overview.nodes import overview_nodes
 from corotui.monitor.quorum import critical_members
 from corotui.monitor.services.check_result import CheckOutcome, shown_state
-from corotui.monitor.stability.model import DisturbanceKind, Stability
-from corotui.monitor.tools import ring_sequence
 from corotui.monitor.verdict.decide import cluster_verdict
+from corotui.past.ring.model import DisturbanceKind, Stability, ring_sequence
 from corotui.stack.facts.pmxcfs import PmxcfsState
 from corotui.stack.pacemaker.replica import ReplicaState
 from corotui.stack.pacemaker.resource import Resource

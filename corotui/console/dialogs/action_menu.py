@@ -6,7 +6,7 @@ from textual import events
 
 from corotui.console.dialogs.picking import PickDialog
 from corotui.console.keys import LETTERS, NO_KEY, KeyBinding, KeyScope, display_key
-from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, mark
+from corotui.views.layout import RenderContext, Row, StyledLine, faint, mark
 
 
 class ActionMenu(PickDialog[KeyBinding | None]):

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from corotui.cluster.operator_commands import OperatorCommand
 from corotui.console.dialogs.base import Dialog
-from corotui.console.render.layout import RenderContext, Row, StyledLine, sections
+from corotui.views.layout import RenderContext, Row, StyledLine, sections
 
 _WHY = "This directory has commands that you have not approved. An approval lasts until the text changes."
 _READ_ON = "There is more text. Read it to its end, and press y again."

@@ -13,14 +13,14 @@ from textual.widget import Widget
 
 from corotui.console.controls import ButtonRow, Buttons, Panel
 from corotui.console.keys import display_key
-from corotui.console.render.layout import (
+from corotui.console.terminal.app import ConsolePart
+from corotui.console.terminal.frames import Backdrop
+from corotui.console.widgets import RowList, StatusLine
+from corotui.views.layout import (
     RenderContext,
     Row,
     StyledLine,
 )
-from corotui.console.terminal.app import ConsolePart
-from corotui.console.terminal.frames import Backdrop
-from corotui.console.widgets import RowList, StatusLine
 
 PAUSE = 0.5  # seconds without a key press before an unexpected dialog accepts input
 LINE_PAUSE = 3.0  # the pause after an unfinished line, so that the rest of a password is not sent on its own

@@ -9,11 +9,11 @@ from corotui.cluster.text import display_width
 from corotui.console.dialogs.approval import render_command
 from corotui.console.dialogs.base import Dialog
 from corotui.console.dialogs.fields import FormFields
-from corotui.console.render.layout import BLANK_ROW, RenderContext, Row, mark
 from corotui.errors import CorotuiError
 from corotui.monitor.services.check_examples import CheckExample
 from corotui.monitor.services.check_result import CheckOutcome, ServiceCheckResult
 from corotui.monitor.services.check_run import TIME_LIMIT
+from corotui.views.layout import BLANK_ROW, RenderContext, Row, mark
 from corotui.workflow.service_checks import CheckSetup, require_readable
 
 _FIELD = "check"

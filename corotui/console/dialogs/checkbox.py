@@ -4,8 +4,8 @@ from textual import events
 from textual.content import Content
 from textual.widgets import Checkbox
 
-from corotui.console.render.layout import StyledLine, StyleName
 from corotui.console.terminal.app import ConsolePart
+from corotui.views.layout import StyledLine, StyleName
 
 
 class FormCheckbox(ConsolePart, Checkbox, inherit_css=False, inherit_bindings=False):

@@ -9,13 +9,13 @@ from textual.widget import Widget
 from corotui.console.controls import Buttons
 from corotui.console.dialogs.base import Dialog, Sheet
 from corotui.console.dialogs.fields import FormFields
-from corotui.console.render.impact import render_plan_text
-from corotui.console.render.layout import (
+from corotui.engine.approve.plan_text import PlanText
+from corotui.views.impact import render_plan_text
+from corotui.views.layout import (
     RenderContext,
     Row,
     StyledLine,
 )
-from corotui.engine.approve.plan_text import PlanText
 
 
 class ConfirmDialog(Dialog[str]):

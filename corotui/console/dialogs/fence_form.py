@@ -11,8 +11,8 @@ from corotui.changes.fence_devices.requests import AddDevicesRequest, FieldKey
 from corotui.classes import dataclass
 from corotui.console.dialogs.fields import SECRET_ENTERED, FormFields
 from corotui.console.dialogs.forms import Form
-from corotui.console.render.layout import BLANK_ROW, RenderContext, Row
 from corotui.ssh.prompts import Secret
+from corotui.views.layout import BLANK_ROW, RenderContext, Row
 
 NAME, SURVIVOR = "device name", "surviving node"
 """The fields that are not parameters. No parameter has a space in its name."""

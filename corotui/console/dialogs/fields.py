@@ -14,12 +14,12 @@ from textual.strip import Strip
 from textual.widget import Widget
 from textual.widgets import Input
 
-from corotui.console.render.layout import BLANK, EMPTY_LINE, StyledLine, StyleName, mark, spread
 from corotui.console.style import CURSOR
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import text_input
 from corotui.errors import UsageError
 from corotui.ssh.prompts import Secret
+from corotui.views.layout import BLANK, EMPTY_LINE, StyledLine, StyleName, mark, spread
 lazy from corotui.console.dialogs.checkbox import FormCheckbox
 lazy from corotui.console.dialogs.paths import PathInput
 lazy from corotui.console.dialogs.picking import ChoiceDialog

@@ -7,13 +7,13 @@ from textual.widget import Widget
 
 from corotui.console.dialogs.base import Dialog
 from corotui.console.dialogs.fields import YES, FormFields
-from corotui.console.render.layout import (
+from corotui.directory.hosts import unused_directory
+from corotui.errors import CorotuiError, UsageError
+from corotui.views.layout import (
     RenderContext,
     Row,
     mark,
 )
-from corotui.directory.hosts import unused_directory
-from corotui.errors import CorotuiError, UsageError
 
 _GAP = 1  # lines above the fields, as in the stylesheet
 

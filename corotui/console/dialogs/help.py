@@ -8,7 +8,8 @@ from corotui.console.help_topics import HelpTopic
 from corotui.console.keymap.actions import ACTIONS
 from corotui.console.keys import LETTERS, KeyBinding, KeyScope, display_key
 from corotui.console.navigation import TABS
-from corotui.console.render.layout import (
+from corotui.logs.messages.glossary import load_glossary
+from corotui.views.layout import (
     GLYPHS,
     WIDE,
     Piece,
@@ -19,7 +20,6 @@ from corotui.console.render.layout import (
     mark,
     sections,
 )
-from corotui.stack.messages.glossary import load_glossary
 lazy from corotui.console.dialogs.manual import ManualSearchDialog
 
 _COLUMN = 7  # width of the label column, in cells

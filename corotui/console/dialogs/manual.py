@@ -7,10 +7,10 @@ from functools import partial
 from corotui.cluster.suggestions import NO_TARGET
 from corotui.console.dialogs.base import Dialog
 from corotui.console.dialogs.palette import PaletteDialog
-from corotui.console.render.layout import BLANK_ROW, Piece, RenderContext, Row, StyledLine
-from corotui.console.render.manual import render_section
 from corotui.console.search import Entry
 from corotui.manual import ManualSection, page_names, read_page, read_topic, search_manual
+from corotui.views.layout import BLANK_ROW, Piece, RenderContext, Row, StyledLine
+from corotui.views.manual import render_section
 
 
 class ManualSearchDialog(PaletteDialog):

@@ -7,8 +7,8 @@ from textual.widgets import Input
 
 from corotui.console.dialogs.fields import FormFields
 from corotui.console.dialogs.picking import PickDialog
-from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, spread
 from corotui.console.search import Entry, search
+from corotui.views.layout import RenderContext, Row, StyledLine, faint, spread
 
 _MAX_HEIGHT = 12  # lines of the list
 _MAX_LISTED = 80  # Textual measures every entry, after each typed letter

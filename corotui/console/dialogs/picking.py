@@ -12,8 +12,8 @@ from textual.widgets.option_list import Option
 
 from corotui.console.controls import Buttons
 from corotui.console.dialogs.base import Dialog
-from corotui.console.render.layout import RenderContext, Row, StyledLine
 from corotui.console.terminal.app import ConsolePart
+from corotui.views.layout import RenderContext, Row, StyledLine
 
 
 class PickList(ConsolePart, OptionList, inherit_css=False, inherit_bindings=False):

@@ -14,14 +14,14 @@ from corotui.cluster.phrasing import format_list
 from corotui.cluster.short_names import table_labels
 from corotui.cluster.text import lines_of
 from corotui.console.dialogs.base import Dialog, Sheet
-from corotui.console.render.layout import (
+from corotui.ssh.prompts import Secret, SharedPassword, UnknownKey, key_command
+from corotui.views.layout import (
     RenderContext,
     Row,
     StyledLine,
     faint,
     sections,
 )
-from corotui.ssh.prompts import Secret, SharedPassword, UnknownKey, key_command
 
 _ONLY_KEY = "ctrl+o"  # printable keys go into the field
 

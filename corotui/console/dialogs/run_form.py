@@ -10,8 +10,8 @@ from corotui.console.dialogs.forms import Form, typed_directory
 from corotui.engine.record.report_file import check_report_path
 from corotui.errors import UsageError
 from corotui.monitor.services.client_probe import probe_of
-from corotui.workflow.fencing_stage import monitored_cib
-from corotui.workflow.reboots import chosen_nodes
+from corotui.workflow.changes.reboots import chosen_nodes
+from corotui.workflow.setup.fencing_stage import monitored_cib
 from corotui.workflow.state import WorkflowState
 
 PROBE_HINTS = {

@@ -12,8 +12,6 @@ from corotui.console.dialogs.base import Sheet
 from corotui.console.dialogs.fields import FieldError, FormFields
 from corotui.console.dialogs.forms import Form
 from corotui.console.dialogs.picking import PickDialog
-from corotui.console.render.layout import RenderContext, Row, faint, mark, sections
-from corotui.console.render.software import checksum_source
 from corotui.console.widgets import RowList
 from corotui.errors import UsageError
 from corotui.setup.source.archives import UnverifiedArchive
@@ -27,6 +25,8 @@ from corotui.setup.source.releases import (
     version_to_build,
 )
 from corotui.setup.source.settings import own_corosync, parse_location, with_archive, without_archive
+from corotui.views.layout import RenderContext, Row, faint, mark, sections
+from corotui.views.software import checksum_source
 
 _DETAIL_LINES = 6
 

@@ -7,7 +7,7 @@ from textual.widgets import OptionList
 from corotui.console.controls import BORDERS
 from corotui.console.dialogs.picking import PickList
 from corotui.console.editor.text_area import Editor
-from corotui.console.render.layout import Row, StyledLine, faint
+from corotui.views.layout import Row, StyledLine, faint
 
 _MAX_HEIGHT = 8  # entries
 _MARGINS = 3  # cells for the cursor, a gap and the scrollbar

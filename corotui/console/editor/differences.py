@@ -7,8 +7,8 @@ from corotui.cluster.text import lines_of
 from corotui.conf.document import parse
 from corotui.conf.semantic_diff import diff_documents
 from corotui.conf.version import Version
-from corotui.console.render.layout import RenderContext, Row, sections
-from corotui.console.render.rollout import render_diff
+from corotui.console.panes.rollout_rows import render_diff
+from corotui.views.layout import RenderContext, Row, sections
 
 
 def render_differences(

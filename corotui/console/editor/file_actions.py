@@ -13,8 +13,8 @@ from corotui.console.editor.edited_conf import EditedConf, to_text
 from corotui.console.external_editor import EditInterruptedError, edit_externally, recovery_files
 from corotui.console.panes.base import StepPane
 from corotui.errors import CorotuiError
-from corotui.workflow.link_selection import conf_from_links
-from corotui.workflow.next_action import main_action, run_action
+from corotui.workflow.setup.link_selection import conf_from_links
+from corotui.workflow.setup.next_action import main_action, run_action
 
 READ_ONLY = "This file is shown read-only, because the editor would alter some of its bytes. W generates a new file."
 

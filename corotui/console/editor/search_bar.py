@@ -9,9 +9,9 @@ from textual.widgets import Input
 
 from corotui.console.editor.text_area import Editor
 from corotui.console.keys import KeyBinding
-from corotui.console.render.layout import StyledLine
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import StatusLine, text_input
+from corotui.views.layout import StyledLine
 
 NO_MATCH = "There is no match. Search for another text."
 

@@ -12,10 +12,10 @@ from textual.widget import Widget
 from corotui.conf.diagnostic import Diagnostic
 from corotui.console.controls import BORDERS, KeyButtons, Panel
 from corotui.console.keys import KeyBinding
-from corotui.console.render.configuration import PanelText
-from corotui.console.render.layout import StyledLine
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import RowList
+from corotui.views.configuration import PanelText
+from corotui.views.layout import StyledLine
 
 _MIN_BESIDE = 64  # cells of the page from which the panels are beside the text
 _MIN_ALL = 14  # lines of the page from which all three panels are shown

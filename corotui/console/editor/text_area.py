@@ -23,9 +23,9 @@ from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.diagnostic import Diagnostic
 from corotui.conf.document import parse
 from corotui.console.editor import lines
-from corotui.console.render.layout import GLYPHS, Piece
 from corotui.console.terminal.app import ConsolePart
 from corotui.patterns import regex
+from corotui.views.layout import GLYPHS, Piece
 
 _WIDTH_STEP = 32  # cells
 _SECTION = regex(r"^\s*([A-Za-z0-9_.-]+)\s*\{")

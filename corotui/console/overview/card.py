@@ -8,25 +8,25 @@ from corotui.cluster.gaps import QueryGap
 from corotui.console.controls import BORDERS, KeyButtons, Panel
 from corotui.console.keys import KeyBinding
 from corotui.console.new_line_watch import NewLineWatch
-from corotui.console.render.layout import RenderContext, Row, StyleName, mark
 from corotui.console.session import Session
 from corotui.console.widgets import RowList
 from corotui.monitor.links import is_losing_a_member
 from corotui.monitor.model import Ring
-from corotui.workflow.first_service import ServiceStage, service_stage
+from corotui.views.layout import RenderContext, Row, StyleName, mark
+from corotui.workflow.setup.first_service import ServiceStage, service_stage
 from corotui.workflow.state import RebootStatus, WorkflowState
-lazy from corotui.console.render.first_service import render_first_service
-lazy from corotui.console.render.labelled import LabelledText, render_entries
-lazy from corotui.console.render.problem import (
+lazy from corotui.monitor.overview.model import Overview
+lazy from corotui.views.first_service import render_first_service
+lazy from corotui.views.labelled import LabelledText, render_entries
+lazy from corotui.views.problem import (
     diagnosis_entries,
     earlier_diagnosis_entries,
     gap_entries,
     past_entries,
     present_entries,
 )
-lazy from corotui.console.render.reboot import finished_share, is_explained, render_interruption, render_reboot
-lazy from corotui.console.render.ring import as_planned, render_operation_note
-lazy from corotui.monitor.overview.model import Overview
+lazy from corotui.views.reboot import finished_share, is_explained, render_interruption, render_reboot
+lazy from corotui.views.ring import as_planned, render_operation_note
 
 _OUTPUT_LINES = 5  # of a reboot's failed command
 _TALL = 16  # lines of room from which those are shown

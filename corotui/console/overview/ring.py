@@ -4,17 +4,17 @@ from collections.abc import Mapping
 
 from corotui.cluster.phrasing import format_count
 from corotui.console.controls import BORDERS, Panel
-from corotui.console.render.layout import EMPTY_LINE, STALE_AFTER, StyledLine, faint, mark
-from corotui.console.render.picture.parts import NO_OVERLAY, Overlay, describe_access, node_look
 from corotui.console.ring_picture import MARGINS, Restyle, RingPicture
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.grid import InstanceState, RowKind
+from corotui.views.layout import EMPTY_LINE, STALE_AFTER, StyledLine, faint, mark
+from corotui.views.picture.parts import NO_OVERLAY, Overlay, describe_access, node_look
 from corotui.workflow.state import RebootStatus
-lazy from corotui.console.render.overview import leader_word
-lazy from corotui.console.render.reboot import planned_condition
-lazy from corotui.console.render.ring import as_planned, render_pmxcfs
 lazy from corotui.monitor.overview.model import Overview
 lazy from corotui.monitor.ring_shape import RingShape, ring_shape
+lazy from corotui.views.overview import leader_word
+lazy from corotui.views.reboot import planned_condition
+lazy from corotui.views.ring import as_planned, render_pmxcfs
 
 _TALLEST = 24  # lines
 

@@ -4,16 +4,16 @@ from dataclasses import replace
 from functools import partial
 
 from corotui.console.controls import Panel
-from corotui.console.render.layout import LazyRow, RenderContext, Row, StyledLine, faint
 from corotui.console.widgets import RowList
 from corotui.monitor.model import Ring
 from corotui.monitor.overview.grid import GridRow
 from corotui.monitor.services.age import stale_services_time
 from corotui.monitor.services.coverage import describe_untested_clients
 from corotui.stack.pacemaker.services import ServiceState
-lazy from corotui.console.render.grid import FENCE_DEVICES, GridItem, render_folded_grid
-lazy from corotui.console.render.ring import as_planned
+from corotui.views.layout import LazyRow, RenderContext, Row, StyledLine, faint
 lazy from corotui.monitor.overview.model import Overview
+lazy from corotui.views.grid import FENCE_DEVICES, GridItem, render_folded_grid
+lazy from corotui.views.ring import as_planned
 
 _MAX_UNFOLDED_ROWS = 12  # with more services and resources, only the services that need attention start unfolded
 

@@ -17,15 +17,15 @@ from corotui.console.controls import BORDERS, DetailsPanel, KeyButtons, Panel
 from corotui.console.gate import Prepare, confirm_plan, plan_and_confirm
 from corotui.console.keymap.actions import key_table
 from corotui.console.keys import KeyBinding, do_nothing, with_own_keys
-from corotui.console.render.findings import alike_findings, find_selected
-from corotui.console.render.layout import WIDE, RenderContext, Row, StyledLine, StyleName, faint, mark, plain_text
 from corotui.console.session import UNSAVED_REASON, Session
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import RowList
 from corotui.errors import UsageError
-from corotui.workflow.next_action import NextAction, NextActionKind, main_action, run_action
+from corotui.views.findings import alike_findings, find_selected
+from corotui.views.layout import WIDE, RenderContext, Row, StyledLine, StyleName, faint, mark, plain_text
+from corotui.workflow.setup.next_action import NextAction, NextActionKind, main_action, run_action
+from corotui.workflow.setup.step_status import link_warnings, open_step_before, step_status
 from corotui.workflow.state import Step, WorkflowState
-from corotui.workflow.step_status import link_warnings, open_step_before, step_status
 lazy from corotui.engine.approve.approval import ChangePlan
 lazy from corotui.engine.approve.plan_text import PlanText
 

@@ -11,8 +11,8 @@ from corotui.console.dialogs.base import Sheet
 from corotui.console.gate import plan_and_confirm
 from corotui.console.keys import KeyBinding, KeyScope, selection_scope
 from corotui.console.panes.base import StepPane
-from corotui.console.render.layout import mark
 from corotui.engine.requests import KeyRotationRequest, Request, ServiceRequest, UpgradeRequest
+from corotui.views.layout import mark
 from corotui.workflow.state import Step, WorkflowState
 lazy from corotui.console.dialogs.node_form import NodeForm
 

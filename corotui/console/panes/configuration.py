@@ -35,7 +35,10 @@ from corotui.console.editor.side_panels import (
 from corotui.console.editor.text_area import Editor
 from corotui.console.keys import KeyBinding, display_key, do_nothing
 from corotui.console.panes.rollout import nodes_by_conf
-from corotui.console.render.configuration import (
+from corotui.console.session import UNSAVED_REASON, Session
+from corotui.console.wizard.head import PageQuestion
+from corotui.console.wizard.page import WizardPage
+from corotui.views.configuration import (
     NO_PROBLEMS,
     PanelText,
     render_effect,
@@ -43,10 +46,7 @@ from corotui.console.render.configuration import (
     render_option,
     render_problems,
 )
-from corotui.console.render.layout import RenderContext, Row, StyledLine, faint, mark, sections
-from corotui.console.session import UNSAVED_REASON, Session
-from corotui.console.wizard.head import PageQuestion
-from corotui.console.wizard.page import WizardPage
+from corotui.views.layout import RenderContext, Row, StyledLine, faint, mark, sections
 from corotui.workflow.state import Step, WorkflowState
 
 _OPEN_PALETTE = "screen.click_tab('ctrl+p')"  # runs the global action of that key

@@ -8,15 +8,6 @@ from corotui.console.actions import action_keys
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.looking import focus_of_row, looking_keys
 from corotui.console.panes.cluster import ClusterPane
-from corotui.console.render.details import (
-    NOT_DESCRIBED,
-    DescribedParts,
-    NodeBackground,
-    render_node_details,
-    render_service,
-)
-from corotui.console.render.grid import GridItem
-from corotui.console.render.layout import RenderContext, Row, mark, sections
 from corotui.console.service_description import ServiceDescription
 from corotui.console.session import Session
 from corotui.errors import CorotuiError
@@ -24,6 +15,15 @@ from corotui.monitor.overview.model import EMPTY_OVERVIEW
 from corotui.monitor.stability.text import recent_events
 from corotui.stack.pacemaker.resource_config import AgentAction
 from corotui.stack.pacemaker.scheduler_output import Inspection
+from corotui.views.details import (
+    NOT_DESCRIBED,
+    DescribedParts,
+    NodeBackground,
+    render_node_details,
+    render_service,
+)
+from corotui.views.grid import GridItem
+from corotui.views.layout import RenderContext, Row, mark, sections
 from corotui.workflow.state import WorkflowState
 lazy from corotui.monitor.history.store import LinkMetrics
 

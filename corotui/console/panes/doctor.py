@@ -24,15 +24,6 @@ from corotui.console.looking import focus_of_row, looking_keys
 from corotui.console.new_line_watch import NewLineWatch
 from corotui.console.panes.query import QueryPane
 from corotui.console.recovery import choose_recovery
-from corotui.console.render.findings import (
-    find_selected,
-    render_cause,
-    render_evidence,
-    render_instructions,
-    row_label,
-    summarize_findings,
-)
-from corotui.console.render.layout import RenderContext, Row, StyledLine, cut_rows, mark, sections
 from corotui.console.ring_picture import ShapePanel
 from corotui.console.session import Session
 from corotui.diagnosis.doctor.guidance import NO_GUIDANCE, Diagnosis, Guidance
@@ -40,6 +31,15 @@ from corotui.diagnosis.log_context.text import describe_heading, describe_line
 from corotui.monitor.changes.unfinished import CHANGE_INTERRUPTED
 from corotui.monitor.model import Ring
 from corotui.monitor.ring_shape import ring_shape
+from corotui.views.findings import (
+    find_selected,
+    render_cause,
+    render_evidence,
+    render_instructions,
+    row_label,
+    summarize_findings,
+)
+from corotui.views.layout import RenderContext, Row, StyledLine, cut_rows, mark, sections
 from corotui.workflow.state import WorkflowState
 
 _FIX = "show the fix"  # the label of both Enter and f

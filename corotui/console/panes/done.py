@@ -6,16 +6,16 @@ from functools import partial
 from corotui.console.failover import failover_key
 from corotui.console.first_service import next_step_key, start_due_check, trial_keys
 from corotui.console.keys import KeyBinding
-from corotui.console.render.done import render_built
-from corotui.console.render.first_service import render_first_service
-from corotui.console.render.layout import RenderContext, Row, sections
-from corotui.console.render.rollout import render_ring_picture
-from corotui.console.render.software import works_with_pacemaker
+from corotui.console.panes.rollout_rows import render_ring_picture
 from corotui.console.wizard.head import PageQuestion
 from corotui.console.wizard.page import WizardPage
-from corotui.workflow.first_service import ServiceStage, service_stage
+from corotui.views.done import render_built
+from corotui.views.first_service import render_first_service
+from corotui.views.layout import RenderContext, Row, sections
+from corotui.views.software import works_with_pacemaker
+from corotui.workflow.setup.first_service import ServiceStage, service_stage
+from corotui.workflow.setup.step_status import open_step_before
 from corotui.workflow.state import Step, WorkflowState
-from corotui.workflow.step_status import open_step_before
 
 _QUESTIONS = {
     ServiceStage.NO_FENCING: PageQuestion(

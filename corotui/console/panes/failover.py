@@ -8,8 +8,8 @@ from corotui.console.failover import failover_key
 from corotui.console.keys import KeyBinding
 from corotui.console.panes.base import StepPane
 from corotui.console.recovery import choose_recovery, stop_gradually
-from corotui.console.render.failover import render_cases, running_case
-from corotui.console.render.layout import RenderContext, Row, mark, sections
+from corotui.views.failover import render_cases, running_case
+from corotui.views.layout import RenderContext, Row, mark, sections
 from corotui.workflow.state import FAILOVER_VIEW, Step, WorkflowState
 
 _STOP_NOW = (

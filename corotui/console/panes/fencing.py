@@ -12,14 +12,14 @@ from corotui.console.fence_devices import FenceDeviceChanges
 from corotui.console.first_service import trial_keys
 from corotui.console.keys import KeyBinding
 from corotui.console.recovery import choose_recovery
-from corotui.console.render.fencing import DeviceItem, render_devices, render_power, render_proof
-from corotui.console.render.layout import RenderContext, Row, mark, sections
-from corotui.console.render.progress import render_progress
 from corotui.console.session import Session
 from corotui.console.wizard.head import PageQuestion
 from corotui.console.wizard.page import WizardPage
 from corotui.stack.pacemaker.cib import FenceDevice
-from corotui.workflow.fencing_stage import (
+from corotui.views.fencing import DeviceItem, render_devices, render_power, render_proof
+from corotui.views.layout import RenderContext, Row, mark, sections
+from corotui.views.progress import render_progress
+from corotui.workflow.setup.fencing_stage import (
     FencingStage,
     fence_devices,
     fencing_stage,
@@ -28,7 +28,7 @@ from corotui.workflow.fencing_stage import (
     nodes_to_admit,
     unproven_nodes,
 )
-from corotui.workflow.next_action import NextAction, NextActionKind
+from corotui.workflow.setup.next_action import NextAction, NextActionKind
 from corotui.workflow.state import PowerCheck, Step, WorkflowState
 
 _INTRODUCTIONS = {

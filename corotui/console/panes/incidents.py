@@ -17,27 +17,27 @@ from corotui.console.keys import KeyBinding
 from corotui.console.looking import focus_of_row, looking_keys
 from corotui.console.navigation import ExtraPane
 from corotui.console.panes.query import QueryPane
-from corotui.console.render.incidents import (
+from corotui.console.session import Session
+from corotui.console.widgets import RowList, StatusLine
+from corotui.diagnosis.incidents.model import Incident, IncidentReport, TimelineEntry
+from corotui.diagnosis.incidents.present_state import present_of
+from corotui.diagnosis.incidents.selection import Selection, nearest, select, with_recent
+from corotui.diagnosis.incidents.text import incident as text
+from corotui.diagnosis.incidents.text.presentation import silence_notes
+from corotui.diagnosis.incidents.text.selection import console_lead_text
+from corotui.diagnosis.log_context.focus import LogFocus
+from corotui.diagnosis.log_context.incidents import incident_focus
+from corotui.errors import UsageError
+from corotui.logs.model import LogEvent
+from corotui.views.incidents.report_file import CONTENTS, write_report
+from corotui.views.incidents.rows import (
     render_incident,
     render_incident_list,
     render_log_lines,
     render_without_incident,
     timeline_heading,
 )
-from corotui.console.render.layout import RenderContext, Row, StyledLine
-from corotui.console.session import Session
-from corotui.console.widgets import RowList, StatusLine
-from corotui.diagnosis.incidents import text
-from corotui.diagnosis.incidents.model import Incident, IncidentReport, TimelineEntry
-from corotui.diagnosis.incidents.present_state import present_of
-from corotui.diagnosis.incidents.presentation import silence_notes
-from corotui.diagnosis.incidents.report_file import CONTENTS, write_report
-from corotui.diagnosis.incidents.selection import Selection, nearest, select, with_recent
-from corotui.diagnosis.incidents.selection_text import console_lead_text
-from corotui.diagnosis.log_context.focus import LogFocus
-from corotui.diagnosis.log_context.incidents import incident_focus
-from corotui.errors import UsageError
-from corotui.stack.logs.model import LogEvent
+from corotui.views.layout import RenderContext, Row, StyledLine
 from corotui.workflow.state import WorkflowState
 
 _PERIODS = (7, 30)  # days

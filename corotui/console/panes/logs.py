@@ -18,14 +18,14 @@ from corotui.console.dialogs.base import Sheet
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.looking import shell_key
 from corotui.console.panes.cluster import ClusterPane
-from corotui.console.render.layout import RenderContext, Row, sections
-from corotui.console.render.logs import is_of_cluster, render_merged, render_new_lines
 from corotui.console.session import Session
 from corotui.diagnosis.log_context.focus import LogFocus
 from corotui.diagnosis.log_context.result import LogExcerpt
 from corotui.diagnosis.log_context.text import describe_meaning, describe_omissions
 from corotui.monitor.journal_stream import MergedLog
 from corotui.monitor.model import LoggedLine
+from corotui.views.layout import RenderContext, Row, sections
+from corotui.views.logs import is_of_cluster, render_merged, render_new_lines
 from corotui.workflow.state import WorkflowState
 
 _NEW_EVERY = 20.0  # seconds between two comparisons, each of which reads the earlier lines again

@@ -9,15 +9,15 @@ from corotui.cluster.finding import Finding
 from corotui.console.dialogs.fields import FormFields
 from corotui.console.dialogs.forms import Form
 from corotui.console.keys import KeyBinding, do_nothing
-from corotui.console.render.layout import RenderContext, Row
-from corotui.console.render.network import name_warnings, render_evidence, render_subnets
 from corotui.console.wizard.head import PageQuestion
 from corotui.console.wizard.page import WizardPage
 from corotui.errors import UsageError
 from corotui.stack.facts.model import IpNetwork
-from corotui.workflow.link_selection import validate_link_input
+from corotui.views.layout import RenderContext, Row
+from corotui.views.network import name_warnings, render_evidence, render_subnets
+from corotui.workflow.setup.link_selection import validate_link_input
+from corotui.workflow.setup.step_status import needs_probe, step_status
 from corotui.workflow.state import Step, WorkflowState
-from corotui.workflow.step_status import needs_probe, step_status
 
 
 class LinkForm(Form):

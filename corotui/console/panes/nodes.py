@@ -15,27 +15,27 @@ from corotui.console.dialogs.node_form import EditNodeForm, NamesForm, describe_
 from corotui.console.gate import plan_and_confirm
 from corotui.console.keys import KeyBinding, do_nothing
 from corotui.console.login import ssh_values
-from corotui.console.render.layout import (
-    RenderContext,
-    Row,
-    mark,
-    sections,
-)
-from corotui.console.render.nodes import mixed_up_hosts, render_nodes
 from corotui.console.session import Session
 from corotui.console.wizard.head import PageQuestion
 from corotui.console.wizard.login_form import MACHINES, QUESTION, LoginForm
 from corotui.console.wizard.page import WizardPage
 from corotui.errors import HostKeyError, NodeUnreachableError, UsageError
-from corotui.workflow.next_action import NextAction, NextActionKind, run_action
+from corotui.views.layout import (
+    RenderContext,
+    Row,
+    mark,
+    sections,
+)
+from corotui.views.nodes import mixed_up_hosts, render_nodes
+from corotui.workflow.setup.next_action import NextAction, NextActionKind, run_action
+from corotui.workflow.setup.step_status import step_status
 from corotui.workflow.state import Step, WorkflowState
-from corotui.workflow.step_status import step_status
 lazy from corotui.conf.document import parse
 lazy from corotui.setup.source.installation import baseline_store_of
-lazy from corotui.workflow.draft_conf import is_draft, is_draft_outdated
-lazy from corotui.workflow.draft_update import updated_draft
-lazy from corotui.workflow.members import is_cluster_running, listed_node
-lazy from corotui.workflow.new_nodes import host_names, is_unnamed, suggested_names, with_ssh_changes
+lazy from corotui.workflow.changes.members import is_cluster_running, listed_node
+lazy from corotui.workflow.setup.draft_conf import is_draft, is_draft_outdated
+lazy from corotui.workflow.setup.draft_update import updated_draft
+lazy from corotui.workflow.setup.new_nodes import host_names, is_unnamed, suggested_names, with_ssh_changes
 
 
 class NodesPane(WizardPage):

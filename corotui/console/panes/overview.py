@@ -24,8 +24,6 @@ from corotui.console.overview.ring import RingPanel
 from corotui.console.overview.services import ServicesPanel
 from corotui.console.panes.cluster import ClusterPane
 from corotui.console.reboot import reboot_key
-from corotui.console.render.header import is_planned_work
-from corotui.console.render.layout import WIDE, Row, StyledLine
 from corotui.console.service_check import check_key
 from corotui.console.session import UNSAVED_REASON, Session
 from corotui.console.timeline_panel import TimelinePanel
@@ -34,15 +32,17 @@ from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.health import HealthState
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.stability.text import recent_events
+from corotui.views.header import is_planned_work
+from corotui.views.layout import WIDE, Row, StyledLine
 from corotui.workflow.state import WorkflowState
 lazy from corotui.console.panes.details import render_subject
-lazy from corotui.console.render.dashboard import Shares, Wishes, card_room, share_lines
-lazy from corotui.console.render.grid import FENCE_DEVICES, GridItem
-lazy from corotui.console.render.ring import LinkItem, render_events
 lazy from corotui.diagnosis.doctor.log_focus import FocusFinder
 lazy from corotui.diagnosis.log_context.focus import LogFocus
 lazy from corotui.monitor.overview.model import Overview
 lazy from corotui.monitor.overview.nodes import NodeCondition
+lazy from corotui.views.dashboard import Shares, Wishes, card_room, share_lines
+lazy from corotui.views.grid import FENCE_DEVICES, GridItem
+lazy from corotui.views.ring import LinkItem, render_events
 
 _MIN_BESIDE = 52  # cells that a wide screen keeps for the panel beside the ring
 _MIN_DETAILS = 8  # lines from which the details are shown beside the events

@@ -4,11 +4,11 @@ from collections.abc import Sequence
 
 from corotui.cluster.finding import Finding, Severity
 from corotui.console.keys import KeyBinding
-from corotui.console.render.layout import RenderContext, Row
-from corotui.console.render.prerequisites import render_checks, render_reasons, setup_findings
 from corotui.console.wizard.head import PageQuestion
 from corotui.console.wizard.page import WizardPage
 from corotui.setup.prerequisites.table import PREREQUISITES, Prerequisite
+from corotui.views.layout import RenderContext, Row
+from corotui.views.prerequisites import render_checks, render_reasons, setup_findings
 from corotui.workflow.state import Step, WorkflowState
 
 

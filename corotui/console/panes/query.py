@@ -5,7 +5,7 @@ from typing import ClassVar
 
 from corotui.cluster.phrasing import format_clock
 from corotui.console.panes.base import StepPane
-from corotui.console.render.layout import RenderContext, Row, mark, sections
+from corotui.views.layout import RenderContext, Row, mark, sections
 from corotui.workflow.state import Step, WorkflowState
 
 SETTLE_TIME = 3.0  # seconds without a change of the cluster before an outdated result is refreshed

@@ -11,14 +11,14 @@ from corotui.console.failover import failover_key
 from corotui.console.keys import KeyBinding
 from corotui.console.looking import focus_of_row, looking_keys
 from corotui.console.panes.query import QueryPane
-from corotui.console.render.findings import render_cause, summarize_findings
-from corotui.console.render.layout import RenderContext, Row, sections
-from corotui.console.render.review import describe_acknowledged, render_outcomes
 from corotui.console.ring_picture import ShapePanel
 from corotui.console.session import Session
 from corotui.diagnosis.review.model import Component, SingleFailure
 from corotui.diagnosis.review.shape import shape_after
 from corotui.monitor.ring_shape import ring_shape
+from corotui.views.findings import render_cause, summarize_findings
+from corotui.views.layout import RenderContext, Row, sections
+from corotui.views.review import describe_acknowledged, render_outcomes
 from corotui.workflow.state import WorkflowState
 
 _MIN_HEIGHT = 18  # lines of the pane from which it shows the picture

@@ -17,18 +17,6 @@ from corotui.console.looking import focus_of_row, looking_keys
 from corotui.console.panes.cluster import ClusterPane
 from corotui.console.panes.details import render_subject
 from corotui.console.panes.logs import follow_cluster_log, show_line
-from corotui.console.render.layout import RenderContext, Row, mark, sections
-from corotui.console.render.link_graphs import graph_cells, render_link_graphs
-from corotui.console.render.logs import render_logs
-from corotui.console.render.overview import render_stability
-from corotui.console.render.ring import (
-    Run,
-    as_planned,
-    render_events,
-    render_history,
-    render_operation_note,
-    render_ring,
-)
 from corotui.console.ring_picture import ShapePanel
 from corotui.console.session import Session
 from corotui.console.timeline_panel import TimelinePanel, describe_span
@@ -50,6 +38,18 @@ from corotui.monitor.ready import Need
 from corotui.monitor.ring_shape import ring_shape
 from corotui.monitor.stability.text import recent_events
 from corotui.stack.pacemaker.status import Pacemaker
+from corotui.views.layout import RenderContext, Row, mark, sections
+from corotui.views.link_graphs import graph_cells, render_link_graphs
+from corotui.views.logs import render_logs
+from corotui.views.overview import render_stability
+from corotui.views.ring import (
+    Run,
+    as_planned,
+    render_events,
+    render_history,
+    render_operation_note,
+    render_ring,
+)
 from corotui.workflow.state import Step, WorkflowState
 
 _FIGURES_EVERY = 10.0

@@ -12,15 +12,15 @@ from corotui.console import changes
 from corotui.console.dialogs.base import Sheet
 from corotui.console.keys import KeyBinding
 from corotui.console.panes.base import why_not_interrupted
-from corotui.console.render.layout import RenderContext, Row, sections
-from corotui.console.render.progress import render_steps
-from corotui.console.render.rollout import has_succeeded, render_live_log, render_ring_picture, render_rollout
+from corotui.console.panes.rollout_rows import has_succeeded, render_live_log, render_ring_picture, render_rollout
 from corotui.console.wizard.head import PageQuestion
 from corotui.console.wizard.page import WizardPage
 from corotui.engine.nodes.node_plan import ABSENT, KeyAction
 from corotui.monitor.model import Ring
-from corotui.workflow.fencing_stage import nodes_to_admit
-from corotui.workflow.next_action import NextAction, NextActionKind
+from corotui.views.layout import RenderContext, Row, sections
+from corotui.views.progress import render_steps
+from corotui.workflow.setup.fencing_stage import nodes_to_admit
+from corotui.workflow.setup.next_action import NextAction, NextActionKind
 from corotui.workflow.state import Progress, Step, WorkflowState
 lazy from corotui.workflow.pull import UNSAVED_EDIT, DifferentFilesError, PullPlan
 

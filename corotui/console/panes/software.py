@@ -14,8 +14,14 @@ from corotui.console.changes import failure_in_software_pane
 from corotui.console.dialogs.checkbox import FormCheckbox
 from corotui.console.dialogs.source import ReleaseList, SourceForm, checksum_dialog
 from corotui.console.keys import KeyBinding
-from corotui.console.render.layout import LazyRow, RenderContext, Row, faint
-from corotui.console.render.software import (
+from corotui.console.session import Session
+from corotui.console.widgets import RowList
+from corotui.console.wizard.head import PageQuestion
+from corotui.console.wizard.page import WizardPage
+from corotui.setup.source.releases import Release, named_release, read_manifest, version_to_build
+from corotui.setup.source.settings import with_archive
+from corotui.views.layout import LazyRow, RenderContext, Row, faint
+from corotui.views.software import (
     METHODS,
     is_choosing,
     offered_versions,
@@ -25,16 +31,10 @@ from corotui.console.render.software import (
     shown_findings,
     works_with_pacemaker,
 )
-from corotui.console.session import Session
-from corotui.console.widgets import RowList
-from corotui.console.wizard.head import PageQuestion
-from corotui.console.wizard.page import WizardPage
-from corotui.setup.source.releases import Release, named_release, read_manifest, version_to_build
-from corotui.setup.source.settings import with_archive
-from corotui.workflow.next_action import NextActionKind
-from corotui.workflow.software import InstallChoice, install_obstacle, why_not_built
+from corotui.workflow.setup.next_action import NextActionKind
+from corotui.workflow.setup.software import InstallChoice, install_obstacle, why_not_built
+from corotui.workflow.setup.step_status import step_status
 from corotui.workflow.state import Progress, Step, StepState, WorkflowState
-from corotui.workflow.step_status import step_status
 
 _FAILURE_LOG_LINES = 30
 

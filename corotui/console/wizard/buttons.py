@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from corotui.console.controls import KeyButtons
 from corotui.console.keys import NO_KEY, KeyBinding
-from corotui.console.render.layout import StyledLine
+from corotui.views.layout import StyledLine
 
 _BESIDE_MAIN = 24  # cells that a long label of the main button leaves for its key and for Back
 

@@ -6,9 +6,9 @@ from typing import NamedTuple
 from textual.containers import Vertical
 
 from corotui.console.keymap.actions import STEP_KEYS
-from corotui.console.render.layout import EMPTY_LINE, GLYPHS, StyledLine, faint
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import StatusLine, TabLine
+from corotui.views.layout import EMPTY_LINE, GLYPHS, StyledLine, faint
 from corotui.workflow.state import Step, StepState
 
 DONE_KEY = ":done"

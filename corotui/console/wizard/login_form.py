@@ -9,9 +9,9 @@ from corotui.cluster.node_list import NodeList
 from corotui.console.controls import BORDERS, Panel
 from corotui.console.dialogs.fields import NO, YES, FieldCheck, FieldError, FormFields
 from corotui.console.login import CHECKS, SSH_HINTS, check_hosts, listed_nodes, parse_hosts
-from corotui.console.render.layout import RenderContext, Row, faint, mark
-from corotui.console.render.nodes import ssh_target
 from corotui.console.wizard.head import PageQuestion
+from corotui.views.layout import RenderContext, Row, faint, mark
+from corotui.views.nodes import ssh_target
 
 MACHINES = "machines"
 CLUSTER = "cluster name"

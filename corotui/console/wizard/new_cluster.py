@@ -16,7 +16,6 @@ from corotui.console.controls import BORDERS, Panel
 from corotui.console.dialogs.fields import FieldError
 from corotui.console.dialogs.forms import typed_directory
 from corotui.console.keys import KeyBinding, do_nothing
-from corotui.console.render.layout import StyledLine, mark
 from corotui.console.terminal.app import ConsolePart
 from corotui.console.widgets import HeaderBar, KeyHints, RowList
 from corotui.console.wizard.buttons import WizardButtons
@@ -24,6 +23,7 @@ from corotui.console.wizard.head import WizardHead
 from corotui.console.wizard.login_form import CLUSTER, QUESTION, LoginForm
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError, UsageError
+from corotui.views.layout import StyledLine, mark
 from corotui.workflow.state import Step, StepState
 
 _STEPS: Mapping[Step, StepState] = {step: StepState.TODO for step in Step if step is not Step.FENCING}

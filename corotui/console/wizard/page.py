@@ -9,11 +9,11 @@ from textual.widget import Widget
 from corotui.console.controls import BORDERS, Panel
 from corotui.console.keys import KeyBinding
 from corotui.console.panes.base import StepPane
-from corotui.console.render.layout import RenderContext, Row, plain_text
 from corotui.console.session import Session
 from corotui.console.widgets import RowList
 from corotui.console.wizard.head import PageQuestion
-from corotui.workflow.next_action import NextAction, NextActionKind
+from corotui.views.layout import RenderContext, Row, plain_text
+from corotui.workflow.setup.next_action import NextAction, NextActionKind
 from corotui.workflow.state import WorkflowState
 
 _MIN_BOTH = 8  # lines of the page below which two panels would be little but borders

@@ -52,7 +52,7 @@ from corotui.monitor.query import PacemakerQueries, early_pacemaker_query
 from corotui.monitor.quorum_device.qdevice import QdeviceReport
 from corotui.monitor.quorum_device.qnetd import QnetdReport
 from corotui.monitor.services.probes import try_services
-from corotui.monitor.stability.model import RingPast
+from corotui.past.ring.model import RingPast
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.shell import Shell
 from corotui.stack.pacemaker.cib import Cib

@@ -18,10 +18,10 @@ from corotui.diagnosis.doctor.saved.case import SavedCase
 from corotui.diagnosis.doctor.saved.cib import evaluate_cib
 from corotui.diagnosis.log_context.result import LogExcerpt
 from corotui.errors import CorotuiError, FileError
-from corotui.stack.logs.files import LogFiles, LogInput
-from corotui.stack.logs.material import Material
-from corotui.stack.logs.reports import MAX_BYTES
-from corotui.stack.logs.unpack import is_archive
+from corotui.logs.files.log_files import LogFiles, LogInput
+from corotui.logs.files.material import Material
+from corotui.logs.files.reports import MAX_BYTES
+from corotui.logs.files.unpack import is_archive
 from corotui.stack.pacemaker.files import find_cib, open_input
 from corotui.stack.pacemaker.offline import local_shell
 lazy from corotui.diagnosis.log_context.saved import new_lines_in_files

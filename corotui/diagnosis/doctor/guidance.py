@@ -16,9 +16,9 @@ from corotui.diagnosis.doctor.validity import has_loop_ended, has_pacemaker_fini
 from corotui.monitor.diagnosis_trigger import Symptoms, symptoms_of
 from corotui.monitor.links import LINK_DOWN
 from corotui.monitor.model import Ring
-from corotui.monitor.stability.lasting import has_lasted
+from corotui.past.ring.lasting import has_lasted
 lazy from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
-lazy from corotui.stack.logs.unread_lines import UnreadLines
+lazy from corotui.logs.errors.unread_lines import UnreadLines
 
 _LEFT_IN_MAINTENANCE = "An unfinished change has left maintenance mode on, so Pacemaker recovers nothing."
 

@@ -15,7 +15,7 @@ from corotui.diagnosis.log_context.troubles import monitored_troubles
 from corotui.monitor.health import has_recurring_fault
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.overview.nodes import overview_nodes
-from corotui.monitor.stability.model import DisturbanceKind
+from corotui.past.ring.model import DisturbanceKind
 from corotui.stack.pacemaker.resource import Resource
 lazy from corotui.diagnosis.doctor.guidance import Diagnosis
 lazy from corotui.diagnosis.doctor.parts import affected_nodes

@@ -22,22 +22,23 @@ from corotui.diagnosis.doctor.case import Case
 from corotui.diagnosis.doctor.collect.context import build_context
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.diagnose import Assessment, diagnose
-from corotui.diagnosis.incidents.model import DowntimeEnding, Incident, LoggedChange
-from corotui.diagnosis.incidents.text import headline, summary
+from corotui.diagnosis.incidents.model import Incident, LoggedChange
+from corotui.diagnosis.incidents.text.incident import headline, summary
 from corotui.diagnosis.log_context.result import LogExcerpt, read_excerpt
 from corotui.diagnosis.log_context.text import describe_heading, describe_in_full
 from corotui.diagnosis.review.model import Review
 from corotui.diagnosis.review.text import HEADINGS, TEST_HEADINGS, last_test_cells, outcome_cells
 from corotui.errors import FileError
+from corotui.logs.errors.summary import summarize_log
+from corotui.logs.files.reports import MAX_BYTES, load_report
+from corotui.logs.masking import LogMask
 from corotui.monitor.history.legacy import with_error_reason
 from corotui.monitor.node_report import parse_report
 from corotui.monitor.services.coverage import describe_coverage
+from corotui.past.statements import DowntimeEnding
 from corotui.patterns import regex
 from corotui.ssh.remote_script import OutputSection
 from corotui.stack.facts.model import PortUse
-from corotui.stack.logs.masking import LogMask
-from corotui.stack.logs.reports import MAX_BYTES, load_report
-from corotui.stack.logs.summary import summarize_log
 
 
 @dataclass(frozen=True, slots=True)

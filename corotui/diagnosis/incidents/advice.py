@@ -5,13 +5,7 @@ from dataclasses import replace
 
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.incidents.commands import is_unit_stop
-from corotui.diagnosis.incidents.coverage import LogTopic
-from corotui.diagnosis.incidents.episodes import Episode
-from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.model import (
-    Confidence,
-    FenceMethod,
-    Fencing,
     Incident,
     LoggedChangeKind,
     Prevention,
@@ -19,11 +13,16 @@ from corotui.diagnosis.incidents.model import (
     SchedulerDecision,
     Trigger,
     TriggerKind,
+    shared_failures,
 )
-from corotui.diagnosis.incidents.names import left_with_resources
-from corotui.diagnosis.incidents.resources import failed_resource, is_timeout, shared_failures, stated_timeout
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import GapKind, LogEvent
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import GapKind, LogEvent
+from corotui.past.coverage import LogTopic
+from corotui.past.episodes.episode import Episode
+from corotui.past.index import EventIndex
+from corotui.past.names import left_with_resources
+from corotui.past.resources import failed_resource, is_timeout, stated_timeout
+from corotui.past.statements import Confidence, FenceMethod, Fencing
 from corotui.stack.pacemaker.input_changes import InputChangeKind
 from corotui.stack.pacemaker.values import INFINITY, format_score
 

@@ -17,11 +17,8 @@ from corotui.diagnosis.incidents.changes import find_changes
 from corotui.diagnosis.incidents.classification import classify
 from corotui.diagnosis.incidents.commands import restarted_nodes
 from corotui.diagnosis.incidents.damage import DamageFinder
-from corotui.diagnosis.incidents.division import find_episodes
 from corotui.diagnosis.incidents.drafts import Draft, end_of_reaction, find_drafts
-from corotui.diagnosis.incidents.episodes import Episode
 from corotui.diagnosis.incidents.failover_tests import attribute_interruption
-from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.interruptions import (
     find_decisions,
     group_interruptions,
@@ -30,9 +27,6 @@ from corotui.diagnosis.incidents.interruptions import (
 from corotui.diagnosis.incidents.link_failures import find_link_failures
 from corotui.diagnosis.incidents.loops import merge_loops, retry_loop
 from corotui.diagnosis.incidents.model import (
-    Downtime,
-    DowntimeEnding,
-    DowntimeKind,
     Incident,
     IncidentReport,
     LoggedChange,
@@ -41,14 +35,18 @@ from corotui.diagnosis.incidents.model import (
     TriggerKind,
 )
 from corotui.diagnosis.incidents.outage_causes import assign_outages
-from corotui.diagnosis.incidents.overlaps import OverlapFinder, with_overlap
-from corotui.diagnosis.incidents.quorum_loss import quorum_downtimes
-from corotui.diagnosis.incidents.sides import find_sides
-from corotui.diagnosis.incidents.signals import Signal
 from corotui.diagnosis.incidents.timeline import build_timeline
 from corotui.diagnosis.incidents.unknowns import find_unknowns
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import LogEvent, LogSet
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent, LogSet
+from corotui.past.episodes.division import find_episodes
+from corotui.past.episodes.episode import Episode
+from corotui.past.episodes.sides import find_sides
+from corotui.past.episodes.signals import Signal
+from corotui.past.index import EventIndex
+from corotui.past.outages.overlaps import OverlapFinder, with_overlap
+from corotui.past.outages.quorum_loss import quorum_downtimes
+from corotui.past.statements import Downtime, DowntimeEnding, DowntimeKind
 
 
 def analyse(logs: LogSet, since: float | None = None) -> IncidentReport:

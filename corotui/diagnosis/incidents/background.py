@@ -11,9 +11,6 @@ from corotui.cluster.extent import Extent, lasting
 from corotui.cluster.phrasing import excerpt
 from corotui.cluster.redaction import redact
 from corotui.diagnosis.incidents.advice import for_decision, with_known_cause
-from corotui.diagnosis.incidents.daemons import is_killed
-from corotui.diagnosis.incidents.episodes import QUIET
-from corotui.diagnosis.incidents.index import TIME, EventIndex
 from corotui.diagnosis.incidents.model import (
     Incident,
     IncidentKind,
@@ -23,15 +20,19 @@ from corotui.diagnosis.incidents.model import (
     SchedulerDecision,
     Trigger,
     TriggerKind,
+    shared_failures,
 )
-from corotui.diagnosis.incidents.resources import error_shape, is_timeout, shared_failures, waited_seconds
 from corotui.diagnosis.incidents.suspects import MAX_FILE_AGE, ObservedSymptom, changes_before
+from corotui.logs.errors.failure_logs import is_bystander, is_change_of_state, output_quotes, ranked
+from corotui.logs.errors.last_errors import explanatory_weight, gravity, without_decoration
+from corotui.logs.errors.quotes import Gravity, Quote
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent, LogLine
+from corotui.past.episodes.daemons import is_killed
+from corotui.past.episodes.episode import QUIET
+from corotui.past.index import TIME, EventIndex
+from corotui.past.resources import error_shape, is_timeout, waited_seconds
 from corotui.patterns import regex
-from corotui.stack.logs.failure_logs import is_bystander, is_change_of_state, output_quotes, ranked
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.last_errors import explanatory_weight, gravity, without_decoration
-from corotui.stack.logs.model import LogEvent, LogLine
-from corotui.stack.logs.quotes import Gravity, Quote
 from corotui.stack.pacemaker.agents import traits_of
 
 RESOURCE_TRIGGERS = (TriggerKind.RESOURCE_FAILED, TriggerKind.STOP_FAILED)

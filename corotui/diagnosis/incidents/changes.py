@@ -4,13 +4,13 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import groupby
 
-from corotui.diagnosis.incidents.index import CONTROLLERS, TIME, EventIndex
 from corotui.diagnosis.incidents.model import LoggedChange, LoggedChangeKind
-from corotui.diagnosis.incidents.signals import CLUSTER_UNITS
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent
+from corotui.logs.own_changes import STEP_DELAY, change_in_progress, is_own_stop
+from corotui.past.episodes.signals import CLUSTER_UNITS
+from corotui.past.index import CONTROLLERS, TIME, EventIndex
 from corotui.patterns import regex
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import LogEvent
-from corotui.stack.logs.own_changes import STEP_DELAY, change_in_progress, is_own_stop
 
 _SIMPLE_KINDS = {
     LogKind.SUDO_COMMAND: LoggedChangeKind.COMMAND,

@@ -3,18 +3,13 @@
 from collections.abc import Iterator, Sequence
 
 from corotui.diagnosis.incidents.drafts import Draft
-from corotui.diagnosis.incidents.fencing import WATCHDOG_METHODS
-from corotui.diagnosis.incidents.index import EventIndex
-from corotui.diagnosis.incidents.model import (
-    Confidence,
-    FenceOutcome,
-    IncidentKind,
-    Trigger,
-    TriggerKind,
-)
-from corotui.diagnosis.incidents.signals import Signal
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import LogEvent
+from corotui.diagnosis.incidents.model import IncidentKind, Trigger, TriggerKind
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent
+from corotui.past.episodes.fencing import WATCHDOG_METHODS
+from corotui.past.episodes.signals import Signal
+from corotui.past.index import EventIndex
+from corotui.past.statements import Confidence, FenceOutcome
 
 Result = tuple[IncidentKind, Sequence[str]]
 """A kind of incident, and the nodes to which it has happened."""

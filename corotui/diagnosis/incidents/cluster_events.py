@@ -9,26 +9,18 @@ from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import excerpt
 from corotui.diagnosis.incidents.analysis import find_rounds
 from corotui.diagnosis.incidents.changes import find_changes
-from corotui.diagnosis.incidents.division import find_episodes
-from corotui.diagnosis.incidents.fencing import WATCHDOG_METHODS
 from corotui.diagnosis.incidents.fix_notes import fix_time, noted_fix
-from corotui.diagnosis.incidents.index import EventIndex, Reboot
-from corotui.diagnosis.incidents.model import (
-    Confidence,
-    DowntimeEnding,
-    DowntimeKind,
-    FenceMethod,
-    FenceOutcome,
-    Fencing,
-    Incident,
-    TriggerKind,
-)
+from corotui.diagnosis.incidents.model import Incident, TriggerKind
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogSet
 from corotui.monitor.events.from_logs import FencedDeparture, LoggedEvents
 from corotui.monitor.events.kinds import EventCause, EventFields, EventKind, EventSource
 from corotui.monitor.history.store import SAME_EVENT
 from corotui.monitor.model import RingEvent
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import LogSet
+from corotui.past.episodes.division import find_episodes
+from corotui.past.episodes.fencing import WATCHDOG_METHODS
+from corotui.past.index import EventIndex, Reboot
+from corotui.past.statements import Confidence, DowntimeEnding, DowntimeKind, FenceMethod, FenceOutcome, Fencing
 
 _MAX_REASON = 200
 _CLOCK_ERROR = 2.0  # seconds by which a live event can precede the log lines about it

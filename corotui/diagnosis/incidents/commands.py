@@ -5,16 +5,17 @@ from collections.abc import Sequence
 from math import inf
 
 from corotui.diagnosis.incidents.changes import corotui_change, corotui_stop
-from corotui.diagnosis.incidents.coverage import LogTopic
-from corotui.diagnosis.incidents.daemons import ended_daemon
-from corotui.diagnosis.incidents.episodes import Episode
-from corotui.diagnosis.incidents.index import EventIndex
-from corotui.diagnosis.incidents.model import Confidence, SchedulerDecision, Trigger, TriggerKind
-from corotui.diagnosis.incidents.signals import Signal
-from corotui.diagnosis.incidents.stops import STARTED
+from corotui.diagnosis.incidents.model import SchedulerDecision, Trigger, TriggerKind
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent
+from corotui.past.coverage import LogTopic
+from corotui.past.episodes.daemons import ended_daemon
+from corotui.past.episodes.episode import Episode
+from corotui.past.episodes.signals import Signal
+from corotui.past.episodes.stops import STARTED
+from corotui.past.index import EventIndex
+from corotui.past.statements import Confidence
 from corotui.patterns import regex
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import LogEvent
 
 _SHUTDOWN = regex(r"\b(?:reboot|shutdown|poweroff|halt|kexec|sysrq-trigger|init [06])(?![\w.=/-])")
 _SERVICE = regex(r"\b(?:systemctl|service) .*\b(?:corosync|pacemaker|sbd|pve-cluster)(?![\w-])|cfgtool .*-H")

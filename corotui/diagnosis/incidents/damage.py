@@ -11,10 +11,10 @@ from math import inf
 
 from corotui.cluster.extent import lasting
 from corotui.cluster.short_names import comparable_name
-from corotui.diagnosis.incidents.evidence import Damage, DamageKind, instance_subject
-from corotui.diagnosis.incidents.index import EventIndex
-from corotui.diagnosis.incidents.model import DowntimeKind, FenceOutcome, Incident, IncidentKind
-from corotui.stack.logs.kinds import LogKind
+from corotui.diagnosis.incidents.model import Incident, IncidentKind
+from corotui.logs.kinds import LogKind
+from corotui.past.index import EventIndex
+from corotui.past.statements import Damage, DamageKind, DowntimeKind, FenceOutcome, instance_subject
 
 _ABOUT_RESOURCES = (IncidentKind.RESOURCE_FAILED, IncidentKind.SERVICE_INTERRUPTED, IncidentKind.PLANNED_INTERRUPTION)
 _OF_MACHINE = (IncidentKind.UNEXPECTED_REBOOT, IncidentKind.ORDERLY_REBOOT, IncidentKind.PLANNED_REBOOT)

@@ -5,23 +5,18 @@ from dataclasses import field
 from math import inf
 
 from corotui.classes import dataclass
-from corotui.diagnosis.incidents.episodes import QUIET, Episode
 from corotui.diagnosis.incidents.failover_tests import attribute_episode
-from corotui.diagnosis.incidents.fencing import find_fencings
-from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.loss import Loss
-from corotui.diagnosis.incidents.memberships import UNTIL_NOTICED
-from corotui.diagnosis.incidents.model import (
-    Confidence,
-    Downtime,
-    FenceMethod,
-    Fencing,
-    Trigger,
-    TriggerKind,
-)
-from corotui.diagnosis.incidents.node_failures import NodeFailure, episode_failures
+from corotui.diagnosis.incidents.model import Trigger, TriggerKind
+from corotui.diagnosis.incidents.node_failures import episode_failures
 from corotui.diagnosis.incidents.triggers import find_trigger
-from corotui.stack.logs.kinds import LogKind
+from corotui.logs.kinds import LogKind
+from corotui.past.episodes.episode import QUIET, Episode
+from corotui.past.episodes.fencing import find_fencings
+from corotui.past.episodes.memberships import UNTIL_NOTICED
+from corotui.past.index import EventIndex
+from corotui.past.outages.tracking import NodeFailure
+from corotui.past.statements import Confidence, Downtime, FenceMethod, Fencing
 
 MAX_OVERLAPPING = 20
 """The number of recent episodes that can still be in progress."""

@@ -3,11 +3,12 @@
 A line explains only the first incident after it, and only if that incident looks like the announced fault.
 """
 
-from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.loss import Loss
-from corotui.diagnosis.incidents.model import SWITCHOVER, Confidence, Trigger, TriggerKind
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import LogEvent
+from corotui.diagnosis.incidents.model import SWITCHOVER, Trigger, TriggerKind
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent
+from corotui.past.index import EventIndex
+from corotui.past.statements import Confidence
 
 _CLOCK_ERROR = 2.0  # seconds of skew that are not corrected
 _AT_ONCE = 15.0  # seconds from the line until a request, a crash or a standby is logged

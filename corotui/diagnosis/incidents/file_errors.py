@@ -13,16 +13,16 @@ from corotui.diagnosis.incidents.background import (
     waiting_periods,
     with_background,
 )
-from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.model import Incident, LastError, LoggedChange, TriggerKind
-from corotui.stack.logs.error_lines import ErrorCollector
-from corotui.stack.logs.error_ranking import LoggedError, best_first, read_errors, related_errors, yearless_time
-from corotui.stack.logs.error_rating import Author
-from corotui.stack.logs.failure_logs import is_bystander
-from corotui.stack.logs.formats import split_message
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import LogEvent, LogLine
-from corotui.stack.logs.quotes import Gravity
+from corotui.logs.errors.error_lines import ErrorCollector
+from corotui.logs.errors.error_ranking import LoggedError, best_first, read_errors, related_errors, yearless_time
+from corotui.logs.errors.error_rating import Author
+from corotui.logs.errors.failure_logs import is_bystander
+from corotui.logs.errors.quotes import Gravity
+from corotui.logs.formats import split_message
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent, LogLine
+from corotui.past.index import EventIndex
 
 _LEAD = 120.0  # seconds
 _MAX_PRECEDING = 3

@@ -3,8 +3,8 @@
 from collections.abc import Iterable, Iterator
 
 from corotui.diagnosis.incidents.model import KeptCause
+from corotui.logs.model import LogEvent
 from corotui.patterns import regex
-from corotui.stack.logs.model import LogEvent
 
 _NOTE = regex(r"(Certain|Likely) cause on ([^:]{1,200}): (.+?) \| Evidence: (.*?) ?\| Fix: (.+)")
 

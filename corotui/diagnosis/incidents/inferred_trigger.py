@@ -3,17 +3,18 @@
 from collections.abc import Sequence
 
 from corotui.diagnosis.incidents import commands
-from corotui.diagnosis.incidents.coverage import LogTopic
-from corotui.diagnosis.incidents.fencing import WATCHDOG_METHODS
-from corotui.diagnosis.incidents.index import Reboot
 from corotui.diagnosis.incidents.loss import LOOKBACK, Loss
-from corotui.diagnosis.incidents.memberships import left_and_rejoined
-from corotui.diagnosis.incidents.model import Confidence, FenceMethod, FenceOutcome, Trigger, TriggerKind
-from corotui.diagnosis.incidents.signals import DECISION_KINDS, Signal
-from corotui.monitor.stability.model import outlasts_pause
+from corotui.diagnosis.incidents.model import Trigger, TriggerKind
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import JOURNAL, LogEvent
+from corotui.past.coverage import LogTopic
+from corotui.past.episodes.fencing import WATCHDOG_METHODS
+from corotui.past.episodes.memberships import left_and_rejoined
+from corotui.past.episodes.signals import DECISION_KINDS, Signal
+from corotui.past.index import Reboot
+from corotui.past.ring.model import outlasts_pause
+from corotui.past.statements import Confidence, FenceMethod, FenceOutcome
 from corotui.patterns import regex
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import JOURNAL, LogEvent
 
 _PROCESS_REASON = regex(r"process is no longer available|unexpectedly down")
 _UNTIL_RESET = 15.0  # seconds from a fencing request until the other nodes miss the node that was reset

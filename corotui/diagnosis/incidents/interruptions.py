@@ -4,19 +4,13 @@ from collections.abc import Sequence
 from math import inf
 
 from corotui.diagnosis.incidents import commands
-from corotui.diagnosis.incidents.episodes import QUIET
-from corotui.diagnosis.incidents.index import EventIndex
-from corotui.diagnosis.incidents.model import (
-    Confidence,
-    Downtime,
-    ReplayResult,
-    SchedulerDecision,
-    Trigger,
-    TriggerKind,
-)
-from corotui.diagnosis.incidents.resources import ResourceType
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import LogEvent
+from corotui.diagnosis.incidents.model import ReplayResult, SchedulerDecision, Trigger, TriggerKind
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent
+from corotui.past.episodes.episode import QUIET
+from corotui.past.index import EventIndex
+from corotui.past.resources import ResourceType
+from corotui.past.statements import Confidence, Downtime
 
 _LONGEST_TRANSITION = 300.0  # seconds from the scheduler's decision to the stop of the last resource of a group
 _JOINING = 60.0  # seconds from the start of a node until resources can move there

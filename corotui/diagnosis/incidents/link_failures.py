@@ -6,16 +6,16 @@ from collections.abc import Sequence
 from dataclasses import replace
 from math import inf
 
-from corotui.diagnosis.incidents.episodes import Episode
 from corotui.diagnosis.incidents.failover_tests import link_announcement
-from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.model import LinkFailures
-from corotui.diagnosis.incidents.signals import Signal
-from corotui.monitor.stability.disturbances import link_failures
-from corotui.monitor.stability.flapping import by_common_end, common_ends
-from corotui.monitor.stability.model import Disturbance
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import LogEvent
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent
+from corotui.past.episodes.episode import Episode
+from corotui.past.episodes.signals import Signal
+from corotui.past.index import EventIndex
+from corotui.past.ring.disturbances import link_failures
+from corotui.past.ring.flapping import by_common_end, common_ends
+from corotui.past.ring.model import Disturbance
 
 _BEFORE_LOSS = 45.0  # seconds before the loss of a node in which its links go down
 _AFTER_LOSS = 10.0

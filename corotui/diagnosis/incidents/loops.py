@@ -13,24 +13,17 @@ from itertools import pairwise
 
 from corotui.cluster.extent import belongs_to, lasting, moment
 from corotui.diagnosis.incidents.commands import is_kill, is_unit_stop
-from corotui.diagnosis.incidents.daemons import daemon_name, ended_daemon
-from corotui.diagnosis.incidents.episodes import Episode
-from corotui.diagnosis.incidents.index import TIME, EventIndex
-from corotui.diagnosis.incidents.model import (
-    Downtime,
-    Incident,
-    IncidentKind,
-    LoggedChangeKind,
-    Loop,
-    Trigger,
-    TriggerKind,
-)
+from corotui.diagnosis.incidents.model import Incident, IncidentKind, LoggedChangeKind, Loop, Trigger, TriggerKind
 from corotui.diagnosis.incidents.present import last_onset, onsets
-from corotui.diagnosis.incidents.resources import ResourceType, error_shape
-from corotui.diagnosis.incidents.signals import Signal
 from corotui.diagnosis.incidents.timeline import shortened
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import LogEvent
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent
+from corotui.past.episodes.daemons import daemon_name, ended_daemon
+from corotui.past.episodes.episode import Episode
+from corotui.past.episodes.signals import Signal
+from corotui.past.index import TIME, EventIndex
+from corotui.past.resources import ResourceType, error_shape
+from corotui.past.statements import Downtime
 
 LONGEST_ROUND = 900.0
 """The seconds within which a fault in a loop recurs. A large server needs ten minutes to boot."""

@@ -6,16 +6,16 @@ from functools import cached_property
 from math import inf
 
 from corotui.classes import dataclass
-from corotui.diagnosis.incidents.coverage import LogTopic
-from corotui.diagnosis.incidents.episodes import Episode
-from corotui.diagnosis.incidents.evidence import Silence
-from corotui.diagnosis.incidents.index import EventIndex, Reboot
-from corotui.diagnosis.incidents.memberships import keeps_quorum, left_and_rejoined
-from corotui.diagnosis.incidents.model import Confidence, Fencing, Trigger, TriggerKind
-from corotui.diagnosis.incidents.names import is_lost_peer
-from corotui.diagnosis.incidents.signals import Signal
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import LogEvent
+from corotui.diagnosis.incidents.model import Trigger, TriggerKind
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent
+from corotui.past.coverage import LogTopic
+from corotui.past.episodes.episode import Episode
+from corotui.past.episodes.memberships import keeps_quorum, left_and_rejoined
+from corotui.past.episodes.signals import Signal
+from corotui.past.index import EventIndex, Reboot
+from corotui.past.names import is_lost_peer
+from corotui.past.statements import Confidence, Fencing, Silence
 
 LOOKBACK = 45.0
 """Seconds before a node is lost in which its cause is logged. The longest usual token timeout is 30 s."""

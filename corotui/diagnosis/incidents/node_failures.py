@@ -4,13 +4,14 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from math import inf
 
-from corotui.classes import dataclass
-from corotui.diagnosis.incidents.episodes import QUIET, Episode
-from corotui.diagnosis.incidents.fencing import BEGINNINGS
-from corotui.diagnosis.incidents.index import TIME, EventIndex
-from corotui.diagnosis.incidents.model import Confidence, FenceMethod, FenceOutcome, Fencing, Trigger, TriggerKind
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import LogEvent
+from corotui.diagnosis.incidents.model import Trigger, TriggerKind
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent
+from corotui.past.episodes.episode import QUIET, Episode
+from corotui.past.episodes.fencing import BEGINNINGS
+from corotui.past.index import TIME, EventIndex
+from corotui.past.outages.tracking import NodeFailure
+from corotui.past.statements import Confidence, FenceMethod, FenceOutcome, Fencing
 
 _UNDATED_TRIGGERS = (
     TriggerKind.NETWORK,
@@ -24,25 +25,6 @@ _LOCAL_TRIGGERS = (TriggerKind.STOP_FAILED, TriggerKind.RESOURCE_FAILED)
 """After these triggers, the node's other resources keep running until it is fenced."""
 _FENCE_RESULTS = (LogKind.FENCE_RESULT, LogKind.FENCE_DEVICE_RESULT, LogKind.FENCED_WHILE_RUNNING)
 _PROXMOX_WATCHDOG_RESERVE = 10.0  # seconds that the hardware watchdog has left when watchdog-mux stops updating it
-
-
-@dataclass(frozen=True, slots=True)
-class NodeFailure:
-    """A node was lost, fenced or rebooted."""
-
-    node: str
-    noticed: float
-    earliest: float | None
-    """The last time at which the node was certainly unaffected, or None if the logs do not show one."""
-    down_at: float
-    """The time by which its resources were certainly down. It is infinite if the node was only lost."""
-    until: float
-    """The time at which the cluster had dealt with the failure."""
-    evidence: tuple[LogEvent, ...]
-    failed_resources: frozenset[str] = frozenset()
-    """These resources may have been down before the node was."""
-    returned: float = inf
-    """When a node that was only lost rejoined, with whatever it had kept running."""
 
 
 def episode_failures(

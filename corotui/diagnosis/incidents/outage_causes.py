@@ -9,16 +9,17 @@ from collections.abc import Sequence
 from operator import itemgetter
 
 from corotui.cluster.extent import Extent, lasting, moment, owner_of
-from corotui.diagnosis.incidents.daemons import erases_attributes
-from corotui.diagnosis.incidents.downtime import service_downtime
 from corotui.diagnosis.incidents.drafts import MAX_OVERLAPPING, Draft
-from corotui.diagnosis.incidents.index import TIME, EventIndex
 from corotui.diagnosis.incidents.interruptions import action_line
 from corotui.diagnosis.incidents.loss import LOOKBACK
-from corotui.diagnosis.incidents.model import Downtime, LoggedChange, LoggedChangeKind, TriggerKind
+from corotui.diagnosis.incidents.model import LoggedChange, LoggedChangeKind, TriggerKind
 from corotui.diagnosis.incidents.node_failures import reboot_failures
-from corotui.diagnosis.incidents.outages import TrackedOutage, find_outages
-from corotui.stack.logs.model import LogEvent
+from corotui.logs.model import LogEvent
+from corotui.past.episodes.daemons import erases_attributes
+from corotui.past.index import TIME, EventIndex
+from corotui.past.outages.downtime import service_downtime
+from corotui.past.outages.tracking import TrackedOutage, find_outages
+from corotui.past.statements import Downtime
 from corotui.stack.pacemaker.values import resource_id
 
 _SAME_RUN = 0.05  # seconds between the lines of one run of the scheduler

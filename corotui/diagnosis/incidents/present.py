@@ -4,9 +4,9 @@ from collections.abc import Sequence
 
 from corotui.classes import dataclass
 from corotui.cluster.extent import belongs_to
-from corotui.diagnosis.incidents.evidence import Damage
 from corotui.diagnosis.incidents.model import Incident
-from corotui.monitor.stability.recurrence import is_overdue
+from corotui.past.ring.recurrence import is_overdue
+from corotui.past.statements import Damage
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,13 +4,13 @@ from collections.abc import Iterator, Sequence
 
 from corotui.cluster.extent import lasting
 from corotui.cluster.short_names import comparable_name
-from corotui.diagnosis.incidents.evidence import Damage, DamageKind, instance_subject
 from corotui.diagnosis.incidents.model import Incident
 from corotui.diagnosis.incidents.present import Present, PresentProblem, is_recurring
 from corotui.monitor.health import Failed, HealthKind, HealthProblem, HealthState
 from corotui.monitor.model import Ring
 from corotui.monitor.verdict.decide import cluster_verdict
 from corotui.monitor.verdict.model import CheckState
+from corotui.past.statements import Damage, DamageKind, instance_subject
 
 NO_FAILURE = "corotui finds no failure"
 _BETWEEN_ROUNDS = "not fully checked (a loop may continue)"

@@ -16,12 +16,12 @@ from typing import Final
 from corotui.classes import dataclass
 from corotui.cluster.extent import belongs_to, lasting, moment
 from corotui.cluster.short_names import comparable_name
-from corotui.diagnosis.incidents.evidence import DamageKind
-from corotui.diagnosis.incidents.model import DowntimeEnding, Incident, IncidentKind, IncidentReport, TriggerKind
+from corotui.diagnosis.incidents.model import Incident, IncidentKind, IncidentReport, TriggerKind
 from corotui.diagnosis.incidents.present import Present, PresentProblem, incident_of, is_recurring, last_onset, onsets
 from corotui.diagnosis.incidents.severity import gravest, severity_of
-from corotui.stack.logs.past_times import PastPeriod
-from corotui.stack.logs.timestamps import DAY
+from corotui.logs.past_times import PastPeriod
+from corotui.logs.timestamps import DAY
+from corotui.past.statements import DamageKind, DowntimeEnding
 
 DEFAULT_PERIOD: Final = 7 * 86400
 """The seconds for which the nodes' logs are searched by default."""

@@ -3,14 +3,9 @@
 from collections.abc import Iterable
 from enum import IntEnum
 
-from corotui.diagnosis.incidents.model import (
-    DowntimeEnding,
-    FenceOutcome,
-    Incident,
-    IncidentKind,
-    LoggedChangeKind,
-)
+from corotui.diagnosis.incidents.model import Incident, IncidentKind, LoggedChangeKind
 from corotui.diagnosis.incidents.present import last_onset
+from corotui.past.statements import DowntimeEnding, FenceOutcome
 
 _BY_A_PERSON = (LoggedChangeKind.COMMAND, LoggedChangeKind.CONFIGURATION)
 _ONLY_MOVES = (IncidentKind.SERVICE_INTERRUPTED, IncidentKind.DAEMON_STOPPED, IncidentKind.ORDERLY_REBOOT)

@@ -12,10 +12,10 @@ from dataclasses import replace
 from math import inf
 
 from corotui.classes import dataclass
-from corotui.diagnosis.incidents.index import TIME
 from corotui.diagnosis.incidents.model import LoggedChange, LoggedChangeKind
+from corotui.logs.references import COMMON_PATHS, references
+from corotui.past.index import TIME
 from corotui.patterns import regex
-from corotui.stack.logs.references import COMMON_PATHS, references
 from corotui.stack.pacemaker.values import HOLD_PREFIX
 
 _RECENT = 600.0  # seconds before a symptom in which a change is listed

@@ -4,14 +4,14 @@ import re
 from collections.abc import Collection, Hashable, Iterable, Sequence
 from dataclasses import replace
 
-from corotui.diagnosis.incidents.coverage import LogTopic
-from corotui.diagnosis.incidents.episodes import Episode
-from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.model import EntryRole, TimelineEntry, Trigger, TriggerKind
-from corotui.diagnosis.incidents.resources import ResourceType
-from corotui.diagnosis.incidents.signals import CLUSTER_UNITS
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import LogEvent
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent
+from corotui.past.coverage import LogTopic
+from corotui.past.episodes.episode import Episode
+from corotui.past.episodes.signals import CLUSTER_UNITS
+from corotui.past.index import EventIndex
+from corotui.past.resources import ResourceType
 
 MAX_ENTRIES = 200
 _LAST_ENTRIES = 40

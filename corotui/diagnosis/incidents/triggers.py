@@ -9,18 +9,19 @@ from dataclasses import replace
 
 from corotui.diagnosis.incidents import commands
 from corotui.diagnosis.incidents.changes import corotui_change
-from corotui.diagnosis.incidents.coverage import LogTopic
-from corotui.diagnosis.incidents.daemons import is_killed
-from corotui.diagnosis.incidents.episodes import QUIET
-from corotui.diagnosis.incidents.fencing import WATCHDOG_METHODS
 from corotui.diagnosis.incidents.inferred_trigger import infer_trigger, lost_controller
 from corotui.diagnosis.incidents.loss import AFTERMATH, LOOKBACK, Loss
-from corotui.diagnosis.incidents.model import Confidence, FenceMethod, FenceOutcome, Trigger, TriggerKind
-from corotui.diagnosis.incidents.resources import failed_resource, is_resource_reason
-from corotui.diagnosis.incidents.signals import SELF_RESET_KINDS, Signal, is_startup_fencing
+from corotui.diagnosis.incidents.model import Trigger, TriggerKind
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent
+from corotui.past.coverage import LogTopic
+from corotui.past.episodes.daemons import is_killed
+from corotui.past.episodes.episode import QUIET
+from corotui.past.episodes.fencing import WATCHDOG_METHODS
+from corotui.past.episodes.signals import SELF_RESET_KINDS, Signal, is_startup_fencing
+from corotui.past.resources import failed_resource, is_resource_reason
+from corotui.past.statements import Confidence, FenceMethod, FenceOutcome
 from corotui.patterns import regex
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import LogEvent
 
 _CLUSTER_PROCESS = regex(r"corosync|pacemaker|crmd|cib$|lrmd|pengine|stonith|sbd|dlm_controld|pmxcfs|pve-ha")
 _VIRTUAL_INTERFACE = regex(r"veth|tap|fw(?:br|ln|pr)|vnet|docker|virbr|cali|ata\d")

@@ -2,21 +2,12 @@
 
 from collections.abc import Iterator
 
-from corotui.diagnosis.incidents.episodes import Episode
-from corotui.diagnosis.incidents.index import EventIndex
-from corotui.diagnosis.incidents.model import (
-    Confidence,
-    FenceMethod,
-    FenceOutcome,
-    Incident,
-    IncidentKind,
-    Trigger,
-    TriggerKind,
-    Unknown,
-    UnknownKind,
-)
-from corotui.stack.logs.assemble import UNNAMED_NODE
-from corotui.stack.logs.kinds import LogKind
+from corotui.diagnosis.incidents.model import Incident, IncidentKind, Trigger, TriggerKind, Unknown, UnknownKind
+from corotui.logs.files.assemble import UNNAMED_NODE
+from corotui.logs.kinds import LogKind
+from corotui.past.episodes.episode import Episode
+from corotui.past.index import EventIndex
+from corotui.past.statements import Confidence, FenceMethod, FenceOutcome
 
 _DOWN_TRIGGERS = (TriggerKind.SILENT, TriggerKind.UNREACHABLE)
 _QUESTIONS = {

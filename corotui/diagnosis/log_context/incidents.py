@@ -5,11 +5,12 @@ from collections.abc import Mapping, Sequence
 from corotui.cluster.extent import Extent, lasting
 from corotui.cluster.phrasing import format_list
 from corotui.diagnosis.incidents.background import RESOURCE_TRIGGERS
-from corotui.diagnosis.incidents.model import Confidence, Incident, TriggerKind
+from corotui.diagnosis.incidents.model import Incident, TriggerKind
 from corotui.diagnosis.incidents.selection import affected_resources
 from corotui.diagnosis.incidents.severity import severity_of
-from corotui.diagnosis.incidents.text import headline
+from corotui.diagnosis.incidents.text.incident import headline
 from corotui.diagnosis.log_context.focus import LogFocus, troubles_of
+from corotui.past.statements import Confidence
 from corotui.stack.pacemaker.resource_config import ResourceConfig
 
 _MAX_INCIDENTS = 50

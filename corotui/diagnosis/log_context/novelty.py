@@ -24,12 +24,12 @@ from corotui.cluster.extent import Extent
 from corotui.cluster.short_names import short_name
 from corotui.diagnosis.log_context.focus import SHORT_LEAD, LogFocus
 from corotui.diagnosis.log_context.kinds import Kind, Templates, kind_of
+from corotui.logs.errors.error_rating import Author, is_symptom, rate
+from corotui.logs.errors.last_errors import gravity
+from corotui.logs.errors.quotes import Gravity
+from corotui.logs.messages.scope import is_stack_program
 from corotui.monitor.model import LoggedLine
 from corotui.patterns import regex
-from corotui.stack.logs.error_rating import Author, is_symptom, rate
-from corotui.stack.logs.last_errors import gravity
-from corotui.stack.logs.quotes import Gravity
-from corotui.stack.messages.scope import is_stack_program
 
 USUAL_PERIOD: Final = 3600.0
 """The seconds before the period in which any line counts as usual."""

@@ -9,8 +9,8 @@ from math import floor
 
 from corotui.diagnosis.log_context.novelty import NewLine
 from corotui.diagnosis.log_context.result import LogExcerpt
+from corotui.logs.errors.failure_logs import is_bystander
 from corotui.monitor.services.check_result import CheckOutcome, ServiceCheckResult
-from corotui.stack.logs.failure_logs import is_bystander
 
 _FAREWELL = 0.2  # seconds in which a server logs the end of the connection
 

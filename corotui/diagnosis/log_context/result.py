@@ -12,8 +12,8 @@ from corotui.cluster.phrasing import excerpt
 from corotui.diagnosis.log_context.focus import LogFocus
 from corotui.diagnosis.log_context.novelty import LogSample, NewLine, find_new_lines
 from corotui.diagnosis.log_context.selection import most_telling, without_bursts
+from corotui.logs.errors.last_errors import gravity, without_decoration
 from corotui.monitor.model import LoggedLine
-from corotui.stack.logs.last_errors import gravity, without_decoration
 
 MAX_TEXT: Final = 400
 """The characters that are kept of a line."""

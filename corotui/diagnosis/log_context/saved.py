@@ -20,17 +20,17 @@ from corotui.diagnosis.log_context.incidents import incident_focus, is_unexplain
 from corotui.diagnosis.log_context.kinds import OWN_LINES
 from corotui.diagnosis.log_context.novelty import USUAL_PERIOD, LogSample, NewLine
 from corotui.diagnosis.log_context.result import LogExcerpt, Omission, OmissionKind, new_lines_of
+from corotui.logs.dating import wall_near
+from corotui.logs.files.layouts import FileRole, is_wanted, node_of, role_of
+from corotui.logs.files.log_files import InputItem, TextFile, visit_files
+from corotui.logs.files.reader import LogReader
+from corotui.logs.files.unpack import DAMAGE, ArchivePlace
+from corotui.logs.formats import find_stamp, parse_line
+from corotui.logs.messages.scope import is_stack_program
+from corotui.logs.text_input import decode_line
+from corotui.logs.timestamps import Stamp
 from corotui.monitor.model import LoggedLine
 from corotui.patterns import regex
-from corotui.stack.logs.dating import wall_near
-from corotui.stack.logs.files import InputItem, TextFile, visit_files
-from corotui.stack.logs.formats import find_stamp, parse_line
-from corotui.stack.logs.layouts import FileRole, is_wanted, node_of, role_of
-from corotui.stack.logs.reader import LogReader
-from corotui.stack.logs.text_input import decode_line
-from corotui.stack.logs.timestamps import Stamp
-from corotui.stack.logs.unpack import DAMAGE, ArchivePlace
-from corotui.stack.messages.scope import is_stack_program
 
 _MIN_BASELINE = 600.0
 """The seconds of other programs' lines before the period, without which every line would be new."""

@@ -4,8 +4,8 @@ from collections.abc import Iterator, Sequence
 
 from corotui.diagnosis.log_context.focus import LogFocus
 from corotui.diagnosis.log_context.novelty import NewLine
-from corotui.stack.logs.last_errors import explanatory_weight
-from corotui.stack.logs.quotes import Gravity
+from corotui.logs.errors.last_errors import explanatory_weight
+from corotui.logs.errors.quotes import Gravity
 from corotui.stack.pacemaker.resource_config import ResourceConfig
 
 _LONG_BURST = 12  # lines

@@ -6,11 +6,11 @@ from dataclasses import replace
 from pathlib import PurePosixPath
 
 from corotui.cluster.phrasing import format_clock, format_count, format_list
-from corotui.diagnosis.incidents.presentation import NEW_LINES
+from corotui.diagnosis.incidents.text.presentation import NEW_LINES
 from corotui.diagnosis.log_context.novelty import NewLine
 from corotui.diagnosis.log_context.result import LogExcerpt, Omission, OmissionKind
 from corotui.diagnosis.log_context.selection import most_telling
-from corotui.stack.logs.last_errors import without_decoration
+from corotui.logs.errors.last_errors import without_decoration
 
 _MAX_REPORTED = 20
 _MIN_QUOTE = 12  # characters; a shorter text can be part of an answer by chance

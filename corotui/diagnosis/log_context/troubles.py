@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from math import inf
 
 from corotui.cluster.extent import Extent, lasting
-from corotui.monitor.stability.model import DisturbanceKind, RingPast, Stability
+from corotui.past.ring.model import DisturbanceKind, RingPast, Stability
 from corotui.stack.pacemaker.services import ServiceState
 
 _UNWATCHED = 30.0  # seconds by which the history can lag behind a running monitor

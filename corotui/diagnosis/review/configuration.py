@@ -11,8 +11,8 @@ from xml.etree import ElementTree as ET
 
 from corotui.cluster.password_syntax import is_secret_name
 from corotui.cluster.redaction import redact, redact_option
-from corotui.diagnosis.resets.model import Stack, StackQuery
 from corotui.patterns import regex
+from corotui.resets.model import Stack, StackQuery
 from corotui.stack.pacemaker.agents import is_agent_state
 from corotui.stack.pacemaker.cib_xml import CibCopy, attributes_in_rules
 

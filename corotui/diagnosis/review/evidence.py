@@ -6,9 +6,9 @@ from dataclasses import field
 from corotui.classes import dataclass
 from corotui.cluster.reading import Unread
 from corotui.conf.platforms import CloudPlatform, platform_for
-from corotui.diagnosis.resets.model import Stack, StackQuery
-from corotui.diagnosis.resets.transition import CorosyncSettings
 from corotui.monitor.model import NodeView, Ring
+from corotui.resets.model import Stack, StackQuery
+from corotui.resets.transition import CorosyncSettings
 from corotui.stack.facts.model import NodeFacts, cloud_platform
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.resource import Resource

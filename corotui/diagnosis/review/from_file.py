@@ -14,15 +14,15 @@ from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.document import conf_nodes, parse
 from corotui.conf.lint.context import Environment
 from corotui.conf.version import Version
-from corotui.diagnosis.resets.model import NodeStack, Stack
-from corotui.diagnosis.resets.sbd import Sbd, parse_sbd
-from corotui.diagnosis.resets.transition import CorosyncSettings, corosync_settings
 from corotui.diagnosis.review.evaluate import CHECK_CODES, make_review
 from corotui.diagnosis.review.evidence import ReviewEvidence
 from corotui.diagnosis.review.failures import list_failures
 from corotui.diagnosis.review.model import Component, Review
 from corotui.diagnosis.review.simulations import remote_node_failures, simulate_failures
 from corotui.monitor.model import NodeView, Ring
+from corotui.resets.model import NodeStack, Stack
+from corotui.resets.sbd import Sbd, parse_sbd
+from corotui.resets.transition import CorosyncSettings, corosync_settings
 from corotui.ssh.shell import Shell
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.offline import OfflineCluster

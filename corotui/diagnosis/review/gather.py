@@ -11,9 +11,6 @@ from corotui.cluster.model import Node
 from corotui.cluster.text import lines_of
 from corotui.conf.summary import summarize
 from corotui.conf.version import Version
-from corotui.diagnosis.resets.model import Stack
-from corotui.diagnosis.resets.query import fetch_stack
-from corotui.diagnosis.resets.transition import corosync_settings, with_running_values
 from corotui.diagnosis.review.configuration import configuration_digest
 from corotui.diagnosis.review.evidence import NodeFencing, ReviewEvidence
 from corotui.diagnosis.review.failures import list_failures
@@ -24,7 +21,10 @@ from corotui.errors import CorotuiError
 from corotui.monitor.expected import expected_ring
 from corotui.monitor.query import query_ring
 from corotui.monitor.stability.assessment import query_stability
-from corotui.monitor.stability.model import WEEK, RingPast
+from corotui.past.ring.model import WEEK, RingPast
+from corotui.resets.model import Stack
+from corotui.resets.query import fetch_stack
+from corotui.resets.transition import corosync_settings, with_running_values
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import FramedScript, OutputSection, text_seen
 from corotui.ssh.shell import Shell

@@ -6,7 +6,7 @@ from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.gaps import QueryGap
-from corotui.diagnosis.resets.consequences import Reset
+from corotui.resets.consequences import Reset
 from corotui.stack.pacemaker.data_loss import DataImpact
 
 

@@ -4,9 +4,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from math import ceil
 
-from corotui.diagnosis.resets.consequences import Layer, Reset
-from corotui.diagnosis.resets.resets import predict_resets
-from corotui.diagnosis.resets.transition import Stop, Transition
 from corotui.diagnosis.review.evidence import ReviewEvidence
 from corotui.diagnosis.review.fencing import predict_fencing
 from corotui.diagnosis.review.model import (
@@ -19,6 +16,9 @@ from corotui.diagnosis.review.model import (
     ServiceOutcome,
     SingleFailure,
 )
+from corotui.resets.consequences import Layer, Reset
+from corotui.resets.resets import predict_resets
+from corotui.resets.transition import Stop, Transition
 from corotui.stack.pacemaker.agent_replicas import lacks_hana_hook
 from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.data_loss import DataEffect, DataImpact, crash_impacts, worst_data_impacts

@@ -6,7 +6,6 @@ from typing import NamedTuple
 
 from corotui.cluster.phrasing import FEW_NAMES, format_date, format_list
 from corotui.cluster.short_names import table_labels
-from corotui.diagnosis.resets.consequences import ResetReason
 from corotui.diagnosis.review.model import (
     Caveat,
     Component,
@@ -18,6 +17,7 @@ from corotui.diagnosis.review.model import (
     SingleFailure,
     TrialStatus,
 )
+from corotui.resets.consequences import ResetReason
 from corotui.stack.pacemaker.data_loss import describe_data
 
 HEADINGS = ("if this fails", "quorum", "fencing", "services")

@@ -16,13 +16,13 @@ from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.finding import DECLARED_DEAD
 from corotui.cluster.phrasing import format_list
-from corotui.diagnosis.resets.consequences import IMPACT_UNKNOWN
 from corotui.engine.approve.harms import Harm, HarmKind, harms_of
 from corotui.engine.approve.overrides import DATA_LOSS, NO_OVERRIDES, OUTCOME_UNKNOWN, Overrides, impact_refusals
 from corotui.engine.approve.refusal import Override, Refusal
 from corotui.engine.predict.impact import Impact, ResourceEffect
 from corotui.errors import NOTHING_CHANGED, PlanChangedError, RefusedError
 from corotui.loading import load_remaining_code
+from corotui.resets.consequences import IMPACT_UNKNOWN
 
 _STATE_FINDINGS = ("degraded", "proxmox-ceph", "pmxcfs-diverged", IMPACT_UNKNOWN, OUTCOME_UNKNOWN, DECLARED_DEAD)
 """The codes of a fault or an unknown state. To accept one does not accept a later one with the same code."""

@@ -6,8 +6,6 @@ from corotui.classes import dataclass
 from corotui.cluster.commands import quote
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_list
-from corotui.diagnosis.resets.consequences import ResetReason
-from corotui.diagnosis.resets.reset_text import describe_resets, group_resets, safe_procedure
 from corotui.engine.approve.refusal import Override, Refusal
 from corotui.engine.predict.impact import Impact, QuorumEffect, ResourceEffect
 from corotui.engine.predict.impact_text import (
@@ -17,6 +15,8 @@ from corotui.engine.predict.impact_text import (
     describe_removal_without_quorum,
     describe_resources,
 )
+from corotui.resets.consequences import ResetReason
+from corotui.resets.reset_text import describe_resets, group_resets, safe_procedure
 from corotui.stack.pacemaker.data_loss import describe_data
 
 QUORUM_LOSS = "quorum"

@@ -7,10 +7,6 @@ from contextlib import suppress
 from corotui.cluster.commands import command
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.text import lines_of, one_line
-from corotui.diagnosis.resets.model import StackQuery
-from corotui.diagnosis.resets.query import fetch_stack
-from corotui.diagnosis.resets.resets import predict_resets
-from corotui.diagnosis.resets.transition import CorosyncSettings, Transition
 from corotui.engine.cycle.model import NodeCycle
 from corotui.engine.cycle.run import CycleRun
 from corotui.engine.cycle.system import BootState, read_boot_state
@@ -19,8 +15,12 @@ from corotui.engine.nodes import service
 from corotui.engine.nodes.node_plan import NodePlan, ServiceAction
 from corotui.engine.observe.waits import HaltedError
 from corotui.errors import AuthenticationError, CorotuiError, HostKeyError, WorkError
+from corotui.logs.messages.start_reasons import causal_lines
 from corotui.monitor.membership import describe_membership_problem
-from corotui.stack.messages.start_reasons import causal_lines
+from corotui.resets.model import StackQuery
+from corotui.resets.query import fetch_stack
+from corotui.resets.resets import predict_resets
+from corotui.resets.transition import CorosyncSettings, Transition
 from corotui.stack.pacemaker.scenario import Scenario
 
 _BOOT_JOBS_LIMIT = 180.0

@@ -6,8 +6,8 @@ from corotui.classes import dataclass
 from corotui.cluster.events import Purpose
 from corotui.cluster.limits import MAX_NAME
 from corotui.cluster.text import lines_of, one_line
-from corotui.diagnosis.resets.values import parse_assignments
 from corotui.errors import CommandStoppedError, CommandTimeoutError, NodeUnreachableError, WorkError
+from corotui.resets.values import parse_assignments
 from corotui.setup.source.package_managers import Apt, Dnf
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell

@@ -8,13 +8,16 @@ from corotui.cluster.commands import ServiceManager
 from corotui.cluster.phrasing import excerpt, format_list
 from corotui.cluster.text import lines_of
 from corotui.conf.constants import CONF_DIR, CONF_PATH
-from corotui.diagnosis.resets import query as stack_query
-from corotui.diagnosis.resets.model import NodeStack
 from corotui.engine.nodes.node_plan import STARTS, STOPS, NodePlan, ServiceAction
 from corotui.engine.nodes.started import StartResult, StartWithoutEffectError, wait_for_answer
 from corotui.errors import CorotuiError, WorkError
+from corotui.logs.errors.failure_logs import daemon_errors
+from corotui.logs.kinds import LogKind
+from corotui.logs.recognize import lines_of_kind
 from corotui.monitor import tools
 from corotui.monitor.commands import HAS_REJOINED, RELOAD
+from corotui.resets import query as stack_query
+from corotui.resets.model import NodeStack
 from corotui.ssh.fanout import attempts
 from corotui.ssh.remote_script import (
     JOURNAL_RESPONDS,
@@ -26,9 +29,6 @@ from corotui.ssh.remote_script import (
 )
 from corotui.ssh.shell import CommandResult, Shell
 from corotui.stack.facts import daemons
-from corotui.stack.logs.failure_logs import daemon_errors
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.recognize import lines_of_kind
 
 STOP_LIMIT = 1800.0
 """The timeout for stopping Pacemaker, in seconds. pacemaker.service waits 30 minutes for resources to stop."""
@@ -55,7 +55,7 @@ if {_DISABLED_BY_COROTUI}; then section pacemaker-disabled true; fi
 """Shell code that prints the output sections that `parse_pacemaker` needs besides `service` and `processes`."""
 
 _NOTE_STOP = "timeout 3 logger -t corotui 'corotui step: stop {}' </dev/null >/dev/null 2>&1"
-"""Shows `why` and the doctor that the next stop is corotui's; see stack/logs/own_changes.py. It may fail."""
+"""Shows `why` and the doctor that the next stop is corotui's; see logs/own_changes.py. It may fail."""
 _NOTE_COROSYNC_STOP = _NOTE_STOP.format("corosync")
 
 _STOP_PACEMAKER = RemoteScript(

@@ -14,14 +14,14 @@ from corotui.cluster.limits import bounded_conf
 from corotui.cluster.reading import Unread
 from corotui.cluster.text import lines_of, parse_int
 from corotui.conf.constants import CONF_PATH
-from corotui.diagnosis.resets import query as stack_query
-from corotui.diagnosis.resets.model import NO_NODE_STACK, NodeStack
 from corotui.engine.nodes.key_file import KeyFile, parse_key_file, parse_open_directory
 from corotui.engine.nodes.node_plan import ABSENT
 from corotui.engine.nodes.service import PACEMAKER_SECTIONS, PacemakerState, parse_pacemaker
 from corotui.errors import WorkError
 from corotui.monitor import tools
 from corotui.monitor.node_report import OWN_GAPS, parse_report
+from corotui.resets import query as stack_query
+from corotui.resets.model import NO_NODE_STACK, NodeStack
 from corotui.ssh import file_scripts
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.file_scripts import FileOwner

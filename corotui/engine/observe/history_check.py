@@ -10,10 +10,10 @@ from corotui.cluster.text import parse_int
 from corotui.engine.predict.expectation import Difference, DifferenceKind, Expectation, interruptions
 from corotui.engine.predict.impact import Impact
 from corotui.errors import CorotuiError
+from corotui.logs.fence_history import missing_from, parse_fence_history
+from corotui.logs.model import LogEvent
 from corotui.ssh.fanout import Shells
 from corotui.ssh.remote_script import RemoteScript
-from corotui.stack.logs.fence_history import missing_from, parse_fence_history
-from corotui.stack.logs.model import LogEvent
 from corotui.stack.pacemaker.cib_history import RecordedOperation
 from corotui.stack.pacemaker.graph import ActionKind
 from corotui.stack.pacemaker.query import OUTPUT_LIMIT, STATUS, fetch_cib

@@ -15,12 +15,12 @@ from corotui.classes import dataclass
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import MAX_NAMES, format_list
-from corotui.diagnosis.resets.consequences import StackRisk
 from corotui.engine.approve.overrides import OUTCOME_UNKNOWN
 from corotui.engine.predict.assumptions import Instance
 from corotui.engine.predict.lock_files import NOT_LOCKED, LockedInstances, without_locked_starts
 from corotui.engine.predict.sample import Sample
 from corotui.errors import CorotuiError
+from corotui.resets.consequences import StackRisk
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.agent_checks import (
     AT_ONCE,

@@ -3,11 +3,11 @@
 from collections.abc import Sequence
 from dataclasses import replace
 
-from corotui.diagnosis.resets.model import Stack
 from corotui.engine.predict.assumptions import Assumptions, Instance
 from corotui.engine.predict.expectation import Placement
 from corotui.engine.predict.impact import Impact, QuorumEffect, ResourceEffect
 from corotui.engine.predict.resets import ChangeContext, stack_of
+from corotui.resets.model import Stack
 from corotui.stack.pacemaker.graph import ActionKind
 from corotui.stack.pacemaker.status import Pacemaker
 from corotui.stack.replication.stored import databases_of

@@ -6,7 +6,7 @@ from dataclasses import replace
 from corotui.cluster.finding import Severity
 from corotui.cluster.operator_commands import in_sentence
 from corotui.cluster.phrasing import MAX_NAMES, format_list
-from corotui.diagnosis.resets.consequences import StackRisk
+from corotui.resets.consequences import StackRisk
 from corotui.stack.pacemaker.agents import Software, traits_of
 from corotui.stack.pacemaker.data_loss import DataEffect, DataImpact, crash_impacts, worst_data_impacts
 from corotui.stack.pacemaker.placement import leading_resource

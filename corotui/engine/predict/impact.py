@@ -6,7 +6,7 @@ from enum import StrEnum
 
 from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import NOT_STORED
-from corotui.diagnosis.resets.consequences import IMPACT_UNKNOWN, Layer, Reset, StackRisk
+from corotui.resets.consequences import IMPACT_UNKNOWN, Layer, Reset, StackRisk
 from corotui.stack.pacemaker.data_loss import DataImpact
 from corotui.stack.pacemaker.graph import Action
 

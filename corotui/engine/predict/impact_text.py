@@ -4,7 +4,6 @@ from collections.abc import Iterator, Sequence
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import MAX_NAMES, format_count, format_list
-from corotui.diagnosis.resets.reset_text import describe_layers, describe_resets, group_resets
 from corotui.engine.predict.impact import (
     BlockedShutdown,
     Impact,
@@ -16,6 +15,7 @@ from corotui.engine.predict.impact import (
     ServiceEffect,
     ServiceImpact,
 )
+from corotui.resets.reset_text import describe_layers, describe_resets, group_resets
 from corotui.stack.pacemaker.data_loss import describe_data
 from corotui.stack.pacemaker.graph import Action, ActionKind
 

@@ -13,10 +13,6 @@ from corotui.cluster.finding import Severity
 from corotui.cluster.limits import MAX_LISTED
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.text import one_line
-from corotui.diagnosis.resets.consequences import Layer, Reset, ResetReason, StackRisk
-from corotui.diagnosis.resets.model import Stack
-from corotui.diagnosis.resets.risks import assumed_coverage
-from corotui.diagnosis.resets.unknowns import unknown_impact
 from corotui.engine.predict.assumed import assumptions_of
 from corotui.engine.predict.assumptions import Assumptions
 from corotui.engine.predict.data import data_impacts, misnamed_services, with_replicas_of
@@ -46,6 +42,10 @@ from corotui.engine.predict.takeovers import (
 )
 from corotui.engine.predict.unknowns import unblocked_shutdowns
 from corotui.errors import WorkError
+from corotui.resets.consequences import Layer, Reset, ResetReason, StackRisk
+from corotui.resets.model import Stack
+from corotui.resets.risks import assumed_coverage
+from corotui.resets.unknowns import unknown_impact
 from corotui.ssh.fanout import Shells
 from corotui.ssh.shell import Shell
 from corotui.stack.pacemaker.cib import Cib

@@ -7,17 +7,6 @@ from dataclasses import replace
 from corotui.classes import dataclass
 from corotui.cluster.model import Node
 from corotui.conf.version import Version
-from corotui.diagnosis.resets.consequences import Reset, StackRisk
-from corotui.diagnosis.resets.model import Stack
-from corotui.diagnosis.resets.resets import predict_resets
-from corotui.diagnosis.resets.risks import transition_risks
-from corotui.diagnosis.resets.transition import (
-    CorosyncSettings,
-    Stop,
-    Transition,
-    corosync_settings,
-    with_running_values,
-)
 from corotui.engine.nodes.node_plan import NodePlan
 from corotui.engine.nodes.snapshot import NodeSnapshot
 from corotui.engine.predict.impact import Impact, QuorumEffect, ResourceEffect, Rollback
@@ -26,6 +15,17 @@ from corotui.engine.requests import StartOrder
 from corotui.monitor import tools
 from corotui.monitor.expected import names_from_conf
 from corotui.monitor.model import Ring
+from corotui.resets.consequences import Reset, StackRisk
+from corotui.resets.model import Stack
+from corotui.resets.resets import predict_resets
+from corotui.resets.risks import transition_risks
+from corotui.resets.transition import (
+    CorosyncSettings,
+    Stop,
+    Transition,
+    corosync_settings,
+    with_running_values,
+)
 
 _NO_QUORUM_BEFORE = (QuorumEffect.NOT_RUNNING, QuorumEffect.ABSENT, QuorumEffect.REGAINED, QuorumEffect.FORCED)
 _NO_QUORUM_AFTER = (QuorumEffect.LOST, QuorumEffect.ABSENT)

@@ -4,9 +4,9 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from corotui.cluster.finding import Severity
 from corotui.cluster.phrasing import format_list
-from corotui.diagnosis.resets.consequences import StackRisk
 from corotui.engine.approve.overrides import SHUTDOWN_BLOCKED
 from corotui.engine.approve.refusal import Refusal
+from corotui.resets.consequences import StackRisk
 from corotui.stack.pacemaker.addresses import ADDRESS_STAYS, broken_ties, describe_staying
 from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.cib import Cib

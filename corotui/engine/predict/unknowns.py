@@ -3,16 +3,16 @@
 from collections.abc import Collection, Iterator, Mapping
 
 from corotui.cluster.phrasing import MAX_NAMES, format_list
-from corotui.diagnosis.resets.consequences import StackRisk
-from corotui.diagnosis.resets.model import Stack
-from corotui.diagnosis.resets.transition import Transition
-from corotui.diagnosis.resets.unknowns import stack_unknowns, unknown_impact
 from corotui.engine.nodes.snapshot import NodeSnapshot
 from corotui.engine.predict.impact import Impact
 from corotui.monitor import tools
 from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.node_report import NO_PROVIDER
 from corotui.monitor.quorum import forecast_stop
+from corotui.resets.consequences import StackRisk
+from corotui.resets.model import Stack
+from corotui.resets.transition import Transition
+from corotui.resets.unknowns import stack_unknowns, unknown_impact
 from corotui.stack.pacemaker.status import Pacemaker
 
 

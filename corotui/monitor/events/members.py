@@ -12,7 +12,7 @@ from corotui.cluster.finding import Severity
 from corotui.monitor.events.kinds import EventCause, EventFields, EventKind, QuorumChange
 from corotui.monitor.membership import Partition, partitions, unreachable_majority
 from corotui.monitor.model import NodeView, RingEvent, responding_views
-from corotui.monitor.tools import ring_sequence
+from corotui.past.ring.model import ring_sequence
 
 SETTLING = 0.7
 """Seconds to wait for nodes that still report the earlier membership, once other nodes report a new one."""

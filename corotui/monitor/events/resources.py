@@ -7,7 +7,7 @@ from math import inf
 from corotui.cluster.finding import Severity
 from corotui.monitor.events.kinds import RECOVERIES, EventCause, EventFields, EventKind, EventSource
 from corotui.monitor.model import RingEvent
-from corotui.monitor.stability.model import ResourceOutage
+from corotui.past.ring.model import ResourceOutage
 from corotui.stack.pacemaker.replica import ReplicaState
 from corotui.stack.pacemaker.resource import PendingAction, Resource
 from corotui.stack.pacemaker.services import PacemakerService, ServiceState

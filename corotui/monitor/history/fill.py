@@ -12,6 +12,7 @@ from corotui.cluster.gaps import Topic
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
 from corotui.log_worker import in_log_worker
+from corotui.logs.recognize import grep_command
 from corotui.monitor.events.kinds import EventSource
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history.replay import REPLAYED_KINDS, replay
@@ -30,7 +31,6 @@ from corotui.monitor.model import LoggedLine, Ring, RingEvent
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, text_seen
 from corotui.ssh.shell import Shell
-from corotui.stack.logs.recognize import grep_command
 
 LONGEST = 7 * 24 * 3600
 """How far back the nodes' journals are read to reconstruct a monitoring gap, in seconds."""

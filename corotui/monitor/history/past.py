@@ -8,20 +8,19 @@ from dataclasses import astuple, fields
 from operator import attrgetter
 from typing import Final
 
+from corotui.cluster.json_form import from_json_form, to_json_form
 from corotui.directory.database import Packed, StateDatabase, unpack
-from corotui.monitor.json_form import from_json_form, to_json_form
-from corotui.monitor.stability.merging import SAME_TIME, is_open, merged_disturbances, merged_intervals
-from corotui.monitor.stability.model import (
+from corotui.past.periods import Period, united
+from corotui.past.ring.merging import SAME_TIME, is_open, merged_disturbances, merged_intervals
+from corotui.past.ring.model import (
     WEEK,
     Disturbance,
     Interval,
     IntervalKind,
     NodeLoad,
-    Period,
     RingPast,
     RingReading,
     ServiceTransition,
-    united,
 )
 
 TABLES: Final = (

@@ -27,8 +27,8 @@ from corotui.monitor.history.store import (
     unrecorded,
 )
 from corotui.monitor.model import Ring, RingEvent
-from corotui.monitor.stability.model import RingPast
 from corotui.monitor.suspensions import longest_pause
+from corotui.past.ring.model import RingPast
 
 SAMPLE_INTERVAL: Final = 0.7
 """Minimum seconds between two stored samples while the cluster state does not change.

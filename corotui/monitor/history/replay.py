@@ -10,14 +10,14 @@ from dataclasses import replace
 from typing import Final
 
 from corotui.classes import dataclass
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent, LogLine
+from corotui.logs.parser import parse_events
 from corotui.monitor.events.kinds import EventKind, EventSource
 from corotui.monitor.events.tracker import ChangeTracker
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import LoggedLine, NodeView, Ring, RingEvent
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import LogEvent, LogLine
-from corotui.stack.logs.parser import parse_events
 
 _SETTLED: Final = 1.5
 """Log lines that are less than this many seconds apart are replayed as one group."""

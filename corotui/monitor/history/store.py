@@ -21,6 +21,7 @@ from corotui.classes import dataclass
 from corotui.cluster.events import EventSink, ignore_event
 from corotui.cluster.finding import Severity
 from corotui.cluster.gaps import FailureKind, QueryGap, ToolFailure, Topic
+from corotui.cluster.json_form import from_json_form
 from corotui.cluster.masked_values import ValueMask
 from corotui.directory.database import Packed, StateDatabase, connect, connect_read_only, unpack
 from corotui.directory.directory import Directory
@@ -33,11 +34,11 @@ from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history.legacy import legacy_event, with_error_reason
 from corotui.monitor.history.past import INTERVAL_TABLES, PastTables
 from corotui.monitor.history.past import TABLES as PAST_TABLES
-from corotui.monitor.json_form import from_json_form
 from corotui.monitor.link_peaks import LinkPeak, LinkPeaks, link_peaks
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import LinkView, NodeView, Ring, RingEvent
-from corotui.monitor.stability.model import Period, RingPast, RingReading
+from corotui.past.periods import Period
+from corotui.past.ring.model import RingPast, RingReading
 
 _EXPECTED = ("nodes", "total_votes", "expected_votes", "device_votes", "needs_device", "absent")
 """The fields of ExpectedRing that are needed to evaluate a stored state."""

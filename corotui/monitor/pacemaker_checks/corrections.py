@@ -9,6 +9,7 @@ from xml.etree import ElementTree as ET
 from corotui.classes import dataclass
 from corotui.cluster.commands import command
 from corotui.cluster.phrasing import format_list
+from corotui.logs.errors.quotes import Gravity, Quote
 from corotui.monitor.pacemaker_checks.failures import (
     blocking_unit,
     failure_quotes,
@@ -22,13 +23,12 @@ from corotui.monitor.pacemaker_checks.failures import (
 )
 from corotui.monitor.pacemaker_checks.host import RequiredUnit
 from corotui.monitor.pacemaker_checks.view import Depth, PacemakerView
-from corotui.stack.logs.quotes import Gravity, Quote
 from corotui.stack.pacemaker.agent_results import result_of, usual_cause
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import AgentAction, ExitCode
 from corotui.stack.pacemaker.scheduler_output import LooseColocation
 from corotui.stack.pacemaker.values import PROBE
-lazy from corotui.stack.messages.clues import understand
+lazy from corotui.logs.messages.clues import understand
 
 _MAX_QUOTE = 120  # characters
 _CONTEXT = 10  # seconds

@@ -5,17 +5,17 @@ from collections.abc import Iterator, Sequence
 
 from corotui.cluster.finding import Evidence
 from corotui.cluster.phrasing import excerpt, format_duration
+from corotui.logs.errors.quotes import Gravity, Quote
+from corotui.logs.references import references
 from corotui.monitor.pacemaker_checks.host import RequiredUnit
 from corotui.monitor.pacemaker_checks.view import Depth, PacemakerView
 from corotui.patterns import regex
-from corotui.stack.logs.quotes import Gravity, Quote
-from corotui.stack.logs.references import references
 from corotui.stack.pacemaker.agent_results import RESULT_NAMES
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import AgentAction, ExitCode, systemd_unit
 from corotui.stack.pacemaker.values import PROBE
-lazy from corotui.stack.logs.failure_logs import resource_errors, since_last_replication
-lazy from corotui.stack.logs.last_errors import gives_reason
+lazy from corotui.logs.errors.failure_logs import resource_errors, since_last_replication
+lazy from corotui.logs.errors.last_errors import gives_reason
 
 _MAX_REASON = 200  # characters
 _UNINFORMATIVE = regex(

@@ -8,7 +8,7 @@ from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_clock
 from corotui.monitor.pacemaker_checks.attempts import LONGEST_PAUSE, MONITOR, RETRIED_TASKS
 from corotui.monitor.pacemaker_checks.view import PacemakerView
-from corotui.monitor.stability.recurrence import expected_within
+from corotui.past.ring.recurrence import expected_within
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import AgentAction
 from corotui.stack.pacemaker.status_inference import dependents_of

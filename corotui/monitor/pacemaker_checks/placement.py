@@ -6,16 +6,16 @@ from corotui.cluster.basis import REPORTED, SEEN
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject
+from corotui.logs.errors.quotes import KERNEL_LOG
 from corotui.monitor.pacemaker_checks.codes import MISPLACED, READ_ONLY
 from corotui.monitor.pacemaker_checks.corrections import remount_step, role_step
 from corotui.monitor.pacemaker_checks.obstacle_text import describe, obstacle_evidence, obstacle_remedies
 from corotui.monitor.pacemaker_checks.obstacles import DELIBERATE, Obstacle, ObstacleKind, start_obstacles
 from corotui.monitor.pacemaker_checks.view import Depth, PacemakerView
-from corotui.stack.logs.quotes import KERNEL_LOG
 from corotui.stack.pacemaker.addresses import AddressTie, broken_ties, primary_hosts
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.status import PacemakerNode
-lazy from corotui.stack.logs.last_errors import message_of
+lazy from corotui.logs.errors.last_errors import message_of
 
 _WRONG_NODE = "Clients that use this address do not reach the primary."
 

@@ -15,12 +15,12 @@ from corotui.cluster.gaps import Topic
 from corotui.cluster.limits import bounded_lines, joined
 from corotui.cluster.text import parse_int
 from corotui.conf.constants import QNETD_PORT
+from corotui.logs.messages.explain import last_line
 from corotui.monitor import tools
 from corotui.monitor.quorum_device.qnetd_handshake import HANDSHAKE_FUNCTIONS, uses_other_authority
 from corotui.patterns import regex
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, text_seen
 from corotui.stack.facts import daemons
-from corotui.stack.messages import last_line
 
 UNREACHABLE = "qnetd-unreachable"
 NOT_CONNECTED = "qdevice-not-connected"

@@ -13,15 +13,16 @@ from corotui.cluster.phrasing import excerpt
 from corotui.cluster.redaction import REDACTED
 from corotui.cluster.text import parse_int
 from corotui.errors import CorotuiError
+from corotui.logs.sudo_commands import without_secrets
 from corotui.monitor.journal_lines import parse_journal
 from corotui.monitor.model import LoggedLine
-from corotui.monitor.stability.model import Period, RingReading
 from corotui.monitor.stability.observation import Observation, ObservationKind
 from corotui.monitor.stability.readings import highest_load
+from corotui.past.periods import Period
+from corotui.past.ring.model import RingReading
 from corotui.patterns import regex
 from corotui.ssh.fanout import Shells
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, read_script, text_seen
-from corotui.stack.logs.sudo_commands import without_secrets
 
 LOAD_DELAY: Final = 25.0
 """Seconds after a stall within which a reading has its pressure. A stalled node sends it only afterwards."""

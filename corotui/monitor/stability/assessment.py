@@ -3,24 +3,21 @@
 import asyncio
 import time
 from collections.abc import Mapping
-from operator import attrgetter
 
 from corotui.cluster.events import Purpose
 from corotui.cluster.short_names import short_name
+from corotui.logs.kinds import LogKind
 from corotui.monitor.model import Ring
-from corotui.monitor.stability.coverage import logs_links, logs_to_journal, observed_runs, restarts
-from corotui.monitor.stability.disturbances import find_disturbances
-from corotui.monitor.stability.flapping import flapping_links
-from corotui.monitor.stability.intervals import combined, logged_intervals
-from corotui.monitor.stability.lines import RingLines
-from corotui.monitor.stability.memberships import total_outages
-from corotui.monitor.stability.merging import merged_past
-from corotui.monitor.stability.model import RECENT, RingPast, Stability, clipped, united
-from corotui.monitor.stability.restart_loops import looping_daemon
-from corotui.monitor.stability.ring_log import NodeLog, read_ring_log
-from corotui.monitor.stability.running import ring_setup
+from corotui.monitor.stability.ring_log import read_ring_log
+from corotui.monitor.stability.running import logs_links, logs_to_journal, ring_setup, sampled_daemon
+from corotui.past.periods import clipped
+from corotui.past.ring.derivation import derive_past
+from corotui.past.ring.flapping import flapping_links
+from corotui.past.ring.merging import merged_past
+from corotui.past.ring.model import RECENT, RingPast, Stability
+from corotui.past.ring.node_log import NodeLog
+from corotui.past.ring.restart_loops import looping_daemon
 from corotui.ssh.fanout import Shells, on_nodes
-from corotui.stack.logs.kinds import LogKind
 
 
 async def read_ring_logs(shells: Shells, age: float, purpose: Purpose = Purpose.WORK) -> dict[str, NodeLog]:
@@ -37,21 +34,11 @@ async def query_stability(shells: Shells, ring: Ring, age: float, stored: RingPa
 
 def logged_past(ring: Ring, logs: Mapping[str, NodeLog]) -> RingPast:
     """Return the intervals and the disturbances in the logs, and the periods that the logs cover. Pure."""
-    lines = RingLines((event for log in logs.values() for event in log.events), ring_setup(ring))
-    observed = {}
-    starts = {}
-    of_nodes = []
+    daemons = {}
     for view in ring.nodes:
         if view.name in logs and logs_to_journal(view, logs[view.name]):
-            runs = observed_runs(lines, view, logs[view.name])
-            observed[view.name] = united(run.period for run in runs)
-            starts[view.name] = restarts(lines, view, logs[view.name])
-            of_nodes += [interval for run in runs for interval in logged_intervals(lines, view, run)]
-    intervals = combined(of_nodes)
-    found = find_disturbances(lines, intervals)
-    found += tuple(total_outages(lines, starts, found))
-    disturbances = tuple(sorted(found, key=attrgetter("at")))
-    return RingPast(disturbances, observed, timeout=lines.setup.timers.timeout, intervals=intervals)
+            daemons[view.name] = sampled_daemon(view)
+    return derive_past(logs, ring_setup(ring), daemons)
 
 
 def assess(ring: Ring, logs: Mapping[str, NodeLog], past: RingPast, now: float) -> Stability:

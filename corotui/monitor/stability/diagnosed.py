@@ -8,7 +8,7 @@ from corotui.cluster.finding_codes import part_of
 from corotui.cluster.subject import Part
 from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.model import RingEvent
-from corotui.monitor.stability.model import Disturbance, DisturbanceKind, KnownCause
+from corotui.past.ring.model import Disturbance, DisturbanceKind, KnownCause
 
 _MAX_KEPT = 200  # the history has the older marks
 _SETTINGS = (Part.ADDRESS, Part.SUBNET, Part.ROUTE, Part.FILTER, Part.QUEUE)

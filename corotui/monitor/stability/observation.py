@@ -6,7 +6,7 @@ from enum import StrEnum
 
 from corotui.classes import dataclass
 from corotui.cluster.phrasing import format_age, format_clock, format_list, format_span
-from corotui.stack.logs.model import LogEvent
+from corotui.logs.model import LogEvent
 
 
 class ObservationKind(StrEnum):

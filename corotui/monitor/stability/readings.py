@@ -6,7 +6,7 @@ from typing import Final
 
 from corotui.monitor.model import Ring, responding_views
 from corotui.monitor.services.check_result import shown_state
-from corotui.monitor.stability.model import NodeLoad, RingReading, ServiceTransition
+from corotui.past.ring.model import NodeLoad, RingReading, ServiceTransition
 from corotui.stack.pacemaker.services import ServiceState
 
 READING_INTERVAL: Final = 10.0

@@ -5,22 +5,22 @@ import time
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from corotui.classes import dataclass
 from corotui.cluster.commands import command
 from corotui.cluster.events import Purpose
 from corotui.cluster.gaps import Topic
 from corotui.cluster.text import lines_of, parse_int
 from corotui.errors import CorotuiError
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import JOURNAL, LogEvent, LogLine
+from corotui.logs.parser import parse_events, phrases_of
 from corotui.monitor.journal_lines import parse_journal
 from corotui.monitor.model import LoggedLine
-from corotui.monitor.stability.lines import EXPLAINING_KINDS
-from corotui.monitor.stability.model import RECENT
-from corotui.monitor.stability.restart_loops import DAEMON_KINDS
+from corotui.past.ring.lines import EXPLAINING_KINDS
+from corotui.past.ring.model import RECENT
+from corotui.past.ring.node_log import NodeLog
+from corotui.past.ring.restart_loops import DAEMON_KINDS
 from corotui.ssh.remote_script import JOURNAL_RESPONDS, RemoteScript, with_basics_check
 from corotui.ssh.shell import Shell
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import JOURNAL, LogEvent, LogLine
-from corotui.stack.logs.parser import parse_events, phrases_of
 
 _KINDS = (
     *(LogKind.TOKEN_LOST, LogKind.TOKEN_LATE, LogKind.PAUSE, LogKind.LINK_DOWN, LogKind.LINK_UP, LogKind.RETRANSMIT),
@@ -94,56 +94,6 @@ _SCRIPT = RemoteScript(
     name="ring-log",
     reuse_shell=True,
 )
-
-
-@dataclass(frozen=True, slots=True)
-class NodeLog:
-    """The events in one node's journal between `since` and `until`. Reports store the fields by name."""
-
-    node: str
-    since: float
-    until: float
-    events: tuple[LogEvent, ...] = ()
-    booted_at: float | None = None
-    ahead: float = 0.0
-    suppressed: tuple[float, ...] = ()
-    """When journald reported that it had dropped lines of corosync before."""
-    older_ring: str = ""
-    """The ID of the last membership before the period. It is read only if the period has none."""
-    is_silent: bool = False
-    """True if the journal has no membership at all, although it reaches back to the start of corosync."""
-    reset_after: float | None = None
-    """The time of the last line of the previous boot, if that boot ended without a shutdown."""
-    daemon_events: tuple[LogEvent, ...] = ()
-    """The stops and crashes of corosync and Pacemaker, and corotui's changes."""
-
-    def continued(self, newer: NodeLog) -> NodeLog:
-        """Return both logs as one. A journal in memory has lost its lines after a reboot."""
-        is_joined = newer.since <= self.until or newer.has_booted(self)
-        return replace(
-            newer,
-            since=min(self.since, newer.since) if is_joined else newer.since,
-            events=_joined(self.events, newer.events),
-            daemon_events=_joined(self.daemon_events, newer.daemon_events),
-            suppressed=tuple(dict.fromkeys((*self.suppressed, *newer.suppressed))),
-            reset_after=newer.reset_after or self.reset_after,
-        )
-
-    def after(self, oldest: float) -> NodeLog:
-        """Return the log without its older lines."""
-        events = tuple(event for event in self.events if event.at >= oldest)
-        suppressed = tuple(at for at in self.suppressed if at >= oldest)
-        of_daemons = tuple(event for event in self.daemon_events if event.at >= oldest)
-        since = max(self.since, oldest)
-        return replace(self, since=since, events=events, suppressed=suppressed, daemon_events=of_daemons)
-
-    def has_booted(self, earlier: NodeLog) -> bool:
-        return self.booted_at is not None and self.booted_at > earlier.until
-
-
-def _joined(older: Sequence[LogEvent], newer: Sequence[LogEvent]) -> tuple[LogEvent, ...]:
-    first = newer[0].line.at if newer else float("inf")
-    return (*(event for event in older if event.line.at < first), *newer)
 
 
 async def read_ring_log(shell: Shell, age: float, purpose: Purpose = Purpose.WORK) -> NodeLog | None:

@@ -5,10 +5,9 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
 from corotui.monitor.model import NodeView, Ring, responding_views
-from corotui.monitor.stability.intervals import Witnessed, combined
-from corotui.monitor.stability.model import Disturbance, DisturbanceKind, Interval, IntervalKind
 from corotui.monitor.suspensions import Suspensions
-from corotui.monitor.tools import ring_sequence
+from corotui.past.ring.intervals import Witnessed, combined
+from corotui.past.ring.model import Disturbance, DisturbanceKind, Interval, IntervalKind, ring_sequence
 
 _MAX_KEPT = 2_000  # of each kind; the history has the older ones
 _SAME_COUNT = 3.0  # seconds within which the nodes count one token loss

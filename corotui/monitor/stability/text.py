@@ -15,15 +15,15 @@ from corotui.cluster.phrasing import (
 )
 from corotui.monitor.events.kinds import EventCause, EventFields, EventKind, EventSource, Wording
 from corotui.monitor.model import RingEvent
-from corotui.monitor.stability.flapping import common_ends
-from corotui.monitor.stability.model import (
+from corotui.past.periods import Period
+from corotui.past.ring.flapping import common_ends
+from corotui.past.ring.model import (
     RECENT,
     Disturbance,
     DisturbanceCause,
     DisturbanceKind,
     FlappingLink,
     KnownCause,
-    Period,
     Stability,
 )
 

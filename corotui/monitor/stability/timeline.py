@@ -9,7 +9,9 @@ from itertools import pairwise
 from math import ceil
 
 from corotui.classes import dataclass
-from corotui.monitor.stability.model import (
+from corotui.monitor.stability.readings import READING_INTERVAL, highest
+from corotui.past.periods import Period, clipped, united, without
+from corotui.past.ring.model import (
     LONG_WAIT,
     RECENT,
     USUAL_TIMEOUT,
@@ -18,15 +20,10 @@ from corotui.monitor.stability.model import (
     DisturbanceKind,
     Interval,
     IntervalKind,
-    Period,
     RingPast,
     RingReading,
     ServiceTransition,
-    clipped,
-    united,
-    without,
 )
-from corotui.monitor.stability.readings import READING_INTERVAL, highest
 from corotui.stack.pacemaker.services import ServiceState
 
 _TOLERANCE = 0.02  # the share of a cell that may be unobserved, as while corosync restarts

@@ -13,12 +13,14 @@ from corotui.monitor.model import Ring, RingEvent, responding_views
 from corotui.monitor.services.query import OpenShell
 from corotui.monitor.stability.assessment import assess, logged_past
 from corotui.monitor.stability.diagnosed import DiagnosedSettings
-from corotui.monitor.stability.merging import merged_intervals, merged_past, past_after
-from corotui.monitor.stability.model import RECENT, Interval, IntervalKind, Period, RingPast, Stability
 from corotui.monitor.stability.readings import ReadingLog
-from corotui.monitor.stability.restart_loops import looping_daemon
-from corotui.monitor.stability.ring_log import NodeLog, read_ring_log
+from corotui.monitor.stability.ring_log import read_ring_log
 from corotui.monitor.stability.samples import SampledPast
+from corotui.past.periods import Period
+from corotui.past.ring.merging import merged_intervals, merged_past, past_after
+from corotui.past.ring.model import RECENT, Interval, IntervalKind, RingPast, Stability
+from corotui.past.ring.node_log import NodeLog
+from corotui.past.ring.restart_loops import looping_daemon
 from corotui.ssh.fanout import wait_for_event
 
 _FIRST_DELAY = 0.5  # seconds in which the services are read first

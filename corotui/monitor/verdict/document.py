@@ -1,6 +1,6 @@
 """The JSON form of a cluster state with its verdict."""
 
-from corotui.monitor.json_form import to_json_form
+from corotui.cluster.json_form import to_json_form
 from corotui.monitor.model import Ring
 from corotui.monitor.services.check_result import shown_state
 from corotui.monitor.verdict.decide import cluster_verdict

@@ -23,8 +23,8 @@ from corotui.monitor.overview.grid import guest_rows
 from corotui.monitor.overview.nodes import overview_nodes
 from corotui.monitor.pacemaker_checks.codes import FAILED, PACEMAKER_UNKNOWN
 from corotui.monitor.services.check_result import CheckOutcome
-from corotui.monitor.stability.restart_loops import LOOP_CODES
 from corotui.monitor.stability.text import describe_instability
+from corotui.past.ring.restart_loops import LOOP_CODES
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
 

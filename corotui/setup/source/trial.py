@@ -5,12 +5,12 @@ from collections.abc import Sequence
 from corotui.cluster.phrasing import excerpt
 from corotui.cluster.text import lines_of, one_line
 from corotui.errors import RefusedError
+from corotui.logs.messages.explain import explain_line
+from corotui.logs.messages.start_reasons import causal_lines
 from corotui.setup.source.build_plan import upstream_version
 from corotui.setup.source.package_managers import rpm_manager
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
-from corotui.stack.messages.explain import explain_line
-from corotui.stack.messages.start_reasons import causal_lines
 
 NOTHING_INSTALLED = "Nothing was installed."
 # Exit codes of _TRY. corosync itself exits with 8 if it rejects its configuration.

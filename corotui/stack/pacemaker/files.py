@@ -14,12 +14,7 @@ from pathlib import Path, PurePosixPath
 from corotui.classes import dataclass
 from corotui.cluster.limits import bounded_conf
 from corotui.errors import FileError
-from corotui.patterns import regex
-from corotui.stack.logs.limits import InputLimitError
-from corotui.stack.logs.parts import find_conf
-from corotui.stack.logs.restoring import joined, restored_lines
-from corotui.stack.logs.text_input import BLOCK_SIZE, as_utf8, read_chunks
-from corotui.stack.logs.unpack import (
+from corotui.logs.files.unpack import (
     DAMAGE,
     ArchivePlace,
     FileWalk,
@@ -28,6 +23,11 @@ from corotui.stack.logs.unpack import (
     WalkItem,
     describe_damage,
 )
+from corotui.logs.limits import InputLimitError
+from corotui.logs.pasted.parts import find_conf
+from corotui.logs.pasted.restoring import joined, restored_lines
+from corotui.logs.text_input import BLOCK_SIZE, as_utf8, read_chunks
+from corotui.patterns import regex
 from corotui.stack.pacemaker.cib_xml import CibCopy, parse_cib
 from corotui.stack.pacemaker.query import OUTPUT_LIMIT
 from corotui.stack.pacemaker.values import XmlError, is_true, read_xml

@@ -13,8 +13,8 @@ from xml.etree import ElementTree as ET
 
 from corotui.classes import dataclass
 from corotui.cluster.text import parse_int
+from corotui.logs.cib_diff import shown_attributes, shown_value
 from corotui.patterns import regex
-from corotui.stack.logs.cib_diff import shown_attributes, shown_value
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.input_changes import InputChange
 from corotui.stack.pacemaker.input_changes import InputChangeKind as Kind

@@ -5,9 +5,9 @@ import time
 
 from corotui.cluster.gaps import Topic
 from corotui.cluster.limits import MAX_NAME, bounded_lines
+from corotui.logs.errors.failure_logs import resource_errors
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript
 from corotui.ssh.shell import Shell
-from corotui.stack.logs.failure_logs import resource_errors
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.query import fetch_cib
 from corotui.stack.pacemaker.resource_config import AgentAction, ResourceConfig

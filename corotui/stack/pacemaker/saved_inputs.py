@@ -11,10 +11,10 @@ from corotui.cluster.cib_secrets import remember_secrets
 from corotui.cluster.commands import command
 from corotui.cluster.events import Purpose
 from corotui.cluster.text import parse_int
+from corotui.logs.files.unpack import DAMAGE, ArchivePlace, FileWalk, OpenFile, SymbolicLink, WalkItem
+from corotui.logs.limits import MAX_SAVED_ELEMENTS, InputLimitError
 from corotui.patterns import regex
 from corotui.ssh.shell import Shell
-from corotui.stack.logs.limits import MAX_SAVED_ELEMENTS, InputLimitError
-from corotui.stack.logs.unpack import DAMAGE, ArchivePlace, FileWalk, OpenFile, SymbolicLink, WalkItem
 from corotui.stack.pacemaker.input_diff import date_of
 from corotui.stack.pacemaker.query import OUTPUT_LIMIT
 from corotui.stack.pacemaker.values import parse_xml

@@ -24,16 +24,16 @@ from corotui.engine.predict.situation import Situation
 from corotui.engine.requests import Repair, ServiceRequest
 from corotui.engine.status import RolloutStatus
 from corotui.errors import WorkError
+from corotui.logs.model import LogSet
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.model import LinkView
 from corotui.ssh.fanout import Shells
 from corotui.ssh.remote_script import OutputSection
 from corotui.stack.facts.daemons import Service
 from corotui.stack.facts.model import Disk
-from corotui.stack.logs.model import LogSet
 from corotui.stack.pacemaker.cib_xml import parse_cib
 from corotui.stack.pacemaker.resource import Resource
-from corotui.workflow.fix_plan import without_fixed_errors
+from corotui.workflow.changes.fix_plan import without_fixed_errors
 from tests.support.cibs import ban, cib, device, primitive
 from tests.support.incident_logs import START, log_set
 from tests.support.rollout.plan_builder import CONF, NAMES, codes, facts, inputs_of, planned, ring_conf, with_device

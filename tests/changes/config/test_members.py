@@ -23,7 +23,6 @@ from corotui.changes.config.plan_json import plan_from_json, plan_to_json
 from corotui.changes.config.proxmox.database import describe_unseen
 from corotui.cluster.events import Event, StepChanged
 from corotui.cluster.model import Node, Ssh
-from corotui.diagnosis.resets.model import NodeStack, ProxmoxHa
 from corotui.directory.directory import Directory
 from corotui.engine.approve.refusal import Override
 from corotui.engine.nodes.service import PacemakerState, set_boot
@@ -34,6 +33,7 @@ from corotui.engine.record.journal import Journal
 from corotui.engine.status import RolloutStatus
 from corotui.errors import NodeUnreachableError, WorkError
 from corotui.monitor.model import Ring
+from corotui.resets.model import NodeStack, ProxmoxHa
 from corotui.ssh.fanout import NodeResults
 from corotui.stack.facts.daemons import Service
 from corotui.stack.facts.gather import PROXMOX

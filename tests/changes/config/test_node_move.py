@@ -14,7 +14,7 @@ from corotui.engine.record.journal import Journal
 from corotui.engine.status import RolloutStatus
 from corotui.errors import WorkError
 from corotui.ssh.file_scripts import sha256_of
-from corotui.workflow import earlier_files
+from corotui.workflow.changes import earlier_files
 from tests.support.rollout.plan_builder import CONF, actions, codes, everywhere, on_node, planned, ring_conf
 from tests.support.rollout.proxmox import PROXMOX_FACTS, all_on_proxmox
 

@@ -3,7 +3,6 @@
 import pytest
 
 from corotui.cluster.commands import ServiceManager
-from corotui.diagnosis.resets.query import parse_stack
 from corotui.engine.nodes import service
 from corotui.engine.nodes.node_plan import NodePlan, ServiceAction
 from corotui.engine.nodes.service import PacemakerState, parse_pacemaker, start_pacemaker
@@ -11,6 +10,7 @@ from corotui.engine.predict.impact import ResourceEffect
 from corotui.engine.predict.resource_impacts import resource_impacts
 from corotui.engine.requests import StartOrder
 from corotui.errors import WorkError
+from corotui.resets.query import parse_stack
 from corotui.ssh.remote_script import OutputSection
 from tests.support.fake_shell import FakeShell, Handler, Reply, Request
 from tests.support.rollout.fixtures import Machines

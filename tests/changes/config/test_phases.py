@@ -7,11 +7,11 @@ import pytest
 
 from corotui.changes.config.model import Plan
 from corotui.changes.config.plan.services import plan_service_change
-from corotui.diagnosis.resets.consequences import Reset, ResetReason
 from corotui.engine.approve.refusal import Override
 from corotui.engine.nodes import service
 from corotui.engine.requests import PlanOptions, ServiceRequest, StartOrder
 from corotui.engine.status import RolloutStatus
+from corotui.resets.consequences import Reset, ResetReason
 from corotui.ssh.fanout import Shells
 from tests.support.rollout.fixtures import Machines
 from tests.support.rollout.idle_pacemaker import start_idle_pacemaker

@@ -15,7 +15,6 @@ from corotui.changes.config.proxmox import health, publishing
 from corotui.changes.config.proxmox.steps import HaPause, PauseMethod, ProxmoxSteps
 from corotui.cluster.events import ProgressState
 from corotui.conf.document import config_version, parse
-from corotui.diagnosis.resets.proxmox import ArmState, ProxmoxHa
 from corotui.directory.directory import Directory
 from corotui.engine.nodes.node_plan import NodePlan
 from corotui.engine.record.generations import GenerationStore
@@ -23,6 +22,7 @@ from corotui.engine.record.journal import Journal
 from corotui.engine.requests import PlanOptions
 from corotui.engine.status import RolloutStatus
 from corotui.errors import WorkError
+from corotui.resets.proxmox import ArmState, ProxmoxHa
 from corotui.ssh.file_scripts import sha256_of
 from corotui.ssh.shell import Shell
 from tests.support.rollout.fake_pmxcfs import FakePmxcfs

@@ -24,13 +24,13 @@ from corotui.changes.config.proxmox.steps import HaPause, PauseMethod
 from corotui.cluster.model import Node
 from corotui.cluster.reading import Absent
 from corotui.conf.document import config_version, parse
-from corotui.diagnosis.resets.proxmox import ArmState
 from corotui.engine.approve.refusal import Override, Refusal
 from corotui.engine.nodes.node_plan import KeyAction
 from corotui.engine.nodes.snapshot import NodeSnapshot
 from corotui.engine.predict.situation import Situation
 from corotui.engine.requests import PlanOptions, ServiceRequest
 from corotui.monitor.model import NodeView, Ring
+from corotui.resets.proxmox import ArmState
 from corotui.ssh.fanout import NodeResults, Shells
 from corotui.ssh.file_scripts import sha256_of
 from corotui.stack.facts.pmxcfs import PmxcfsState

@@ -7,7 +7,7 @@ import pytest
 from corotui.changes.config.node_secrets import NODE_SECRETS
 from corotui.engine.status import RolloutStatus
 from corotui.errors import WorkError
-from corotui.workflow.missed_changes import old_key_findings
+from corotui.workflow.diagnosis.missed_changes import old_key_findings
 from tests.support.rollout.fixtures import Machines
 from tests.support.rollout.machines import Machine
 from tests.support.rollout.plan_builder import CLUSTER

@@ -7,8 +7,6 @@ from unittest.mock import Mock
 import pytest
 
 from corotui.conf.version import Version
-from corotui.diagnosis.resets.consequences import Reset, ResetReason
-from corotui.diagnosis.resets.model import NodeStack
 from corotui.engine.approve.plan_text import describe_plan
 from corotui.engine.nodes.service import PacemakerState
 from corotui.engine.predict.impact import (
@@ -22,6 +20,8 @@ from corotui.engine.predict.impact import (
 from corotui.engine.predict.impact_text import describe_outages
 from corotui.engine.predict.prediction import Prediction, Predictor
 from corotui.engine.predict.resets import ChangeContext
+from corotui.resets.consequences import Reset, ResetReason
+from corotui.resets.model import NodeStack
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.status import PacemakerNode

@@ -16,7 +16,6 @@ from corotui.changes.failover_test.model import (
     FailoverRequest,
 )
 from corotui.changes.failover_test.planner import _reset_primaries
-from corotui.diagnosis.resets.consequences import Reset, ResetReason
 from corotui.engine.approve.overrides import NO_OVERRIDES, Overrides
 from corotui.engine.approve.refusal import Override, Refusal
 from corotui.engine.cycle.access import AccessPath
@@ -24,6 +23,7 @@ from corotui.engine.cycle.model import NodeCycle, ServiceMove
 from corotui.engine.predict.impact import Impact, ServiceEffect, ServiceImpact
 from corotui.engine.predict.sample import Sample
 from corotui.monitor.expected import ExpectedRing
+from corotui.resets.consequences import Reset, ResetReason
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.replica import Replica, ReplicaState
 from corotui.stack.pacemaker.resource import Resource

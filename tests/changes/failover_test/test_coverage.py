@@ -6,8 +6,6 @@ import pytest
 
 from corotui.changes.failover_test.coverage import last_test, with_last_tests
 from corotui.changes.failover_test.model import CaseProblem, CaseProblemKind, CaseVerdict
-from corotui.console.render.layout import RenderContext
-from corotui.console.render.review import render_outcomes
 from corotui.diagnosis.review.model import (
     Component,
     FailureOutcome,
@@ -18,6 +16,8 @@ from corotui.diagnosis.review.model import (
     TrialStatus,
 )
 from corotui.engine.cycle.model import ServiceMove
+from corotui.views.layout import RenderContext
+from corotui.views.review import render_outcomes
 from tests.support.case_results import NOON, case_result
 from tests.support.reviews import cluster, review
 

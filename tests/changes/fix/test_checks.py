@@ -38,7 +38,7 @@ WITH_COMMANDS = {
     "engine/cycle/remote_nodes.py": "how to test the fencing of a healthy remote node",
     "console/help_topics.py": "what a failover test runs",
     "diagnosis/doctor/checks/quorum.py": "names a cause",
-    "stack/messages/proxmox.toml": "warns of it",
+    "logs/messages/proxmox.toml": "warns of it",
     "changes/config/plan/members.py": "a comment",
 }
 

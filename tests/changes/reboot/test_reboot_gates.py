@@ -9,13 +9,13 @@ from corotui.changes.reboot import patching, refusals
 from corotui.changes.reboot.departure import StackDeparture
 from corotui.changes.reboot.record import NodeProgress
 from corotui.conf.constants import AUTHKEY_PATH, CONF_PATH
-from corotui.diagnosis.resets.consequences import Reset, ResetReason
 from corotui.engine.cycle.model import NodeCycle
 from corotui.engine.cycle.returning import ReturningNode
 from corotui.engine.cycle.run import SurpriseError
 from corotui.engine.nodes import service
 from corotui.engine.predict.impact import Impact
 from corotui.errors import WorkError
+from corotui.resets.consequences import Reset, ResetReason
 from corotui.ssh.shell import Shell
 from tests.support import stacks
 from tests.support.rollout.reboot_runs import reboot_run

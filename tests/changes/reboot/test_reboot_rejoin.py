@@ -10,7 +10,6 @@ from corotui.changes.failover_test.record import FailoverRecord
 from corotui.changes.failover_test.recovery import plan_test_recovery
 from corotui.changes.reboot.record import NodeProgress
 from corotui.changes.reboot.recovery import plan_reboot_recovery
-from corotui.diagnosis.resets.model import NodeStack, Stack, StackQuery
 from corotui.engine.approve.approval import required_flags
 from corotui.engine.approve.recovery_plan import RecoveryPlan
 from corotui.engine.cycle import returning
@@ -22,6 +21,7 @@ from corotui.engine.predict.assumptions import Assumptions
 from corotui.engine.predict.prediction import Prediction, Predictor
 from corotui.engine.predict.situation import Situation
 from corotui.errors import WorkError
+from corotui.resets.model import NodeStack, Stack, StackQuery
 from corotui.stack.pacemaker.resource import Resource
 from tests.support import stacks
 from tests.support.fake_shell import FakeShell, Reply

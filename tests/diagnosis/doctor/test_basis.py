@@ -11,9 +11,9 @@ from corotui.cluster.finding import Finding, Remedy, Severity, headline_of
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.collect.network_state import outgoing_interfaces
 from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
+from corotui.logs.cib_diff import read_diff_line
+from corotui.logs.errors.failure_logs import daemon_errors
 from corotui.monitor.diagnosis_trigger import symptoms_of
-from corotui.stack.logs.cib_diff import read_diff_line
-from corotui.stack.logs.failure_logs import daemon_errors
 from corotui.stack.pacemaker.resource_config import ResourceConfig
 from tests.support import console_states
 

@@ -10,10 +10,10 @@ from corotui.diagnosis.doctor.assess.explanations import with_changes
 from corotui.diagnosis.doctor.examine import examine
 from corotui.diagnosis.doctor.saved.text_parts import check_parts
 from corotui.diagnosis.incidents.model import LoggedChange, LoggedChangeKind
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent, LogLine
+from corotui.logs.pasted.parts import split_parts
 from corotui.ssh.fanout import Shells
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import LogEvent, LogLine
-from corotui.stack.logs.parts import split_parts
 from tests.support.command_line import CommandLine, run
 from tests.support.pacemaker_replay import load, replay
 from tests.support.recorded_evidence import CLUSTER, conf_of, no_sleep, recorded_nodes

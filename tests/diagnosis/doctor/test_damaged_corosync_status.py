@@ -5,7 +5,7 @@ import random
 import pytest
 
 from corotui.diagnosis.doctor.saved.text_parts import check_parts
-from corotui.stack.logs.parts import split_parts
+from corotui.logs.pasted.parts import split_parts
 from tests.support.damaged_status import ANNOTATING, DAMAGES
 from tests.support.pasted_output import cfgtool, cfgtool_paths, quorumtool
 

@@ -23,8 +23,8 @@ from corotui.diagnosis.doctor.checks.quorum import repeated_restarts, scheduling
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.diagnosis.doctor.collect.daemon_runs import DaemonEnd, DaemonRuns, StartedJob
 from corotui.monitor.pacemaker_checks.host import PacemakerHost
-from corotui.monitor.stability.model import Disturbance, DisturbanceKind, KnownCause
 from corotui.monitor.verdict.decide import cluster_verdict
+from corotui.past.ring.model import Disturbance, DisturbanceKind, KnownCause
 from tests.support.doctor_assertions import context_of
 from tests.support.recorded_evidence import RecordedNode, cut_off, findings, remove_from_ring
 from tests.support.stability import failed_link, with_past

@@ -17,10 +17,10 @@ from corotui.diagnosis.doctor.checks import daemon
 from corotui.diagnosis.doctor.collect import gather
 from corotui.diagnosis.doctor.collect.evidence import ConfTest, NodeEvidence
 from corotui.diagnosis.doctor.collect.gather import LOG_FUNCTIONS, SCRIPT
+from corotui.logs.messages import start_reasons
 from corotui.monitor.model import NodeView
 from corotui.ssh.remote_script import OutputSection, new_sentinel, sentinel_line, split_sections
 from corotui.stack.facts.daemons import Service
-from corotui.stack.messages import start_reasons
 from tests.support.assertions import assert_never_raises
 from tests.support.doctor_assertions import nodes_in
 from tests.support.fake_proc import fake_proc

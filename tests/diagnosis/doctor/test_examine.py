@@ -23,9 +23,9 @@ from corotui.diagnosis.doctor.assess.assessment import explains
 from corotui.diagnosis.doctor.checks import general_checks
 from corotui.diagnosis.doctor.examine import Examination, examine
 from corotui.errors import NodeUnreachableError
+from corotui.logs.messages.explain import find_message
 from corotui.monitor.quorum import forecast_stop
 from corotui.ssh.fanout import Shells
-from corotui.stack.messages import find_message
 from tests.support.doctor_assertions import context_of, in_order, nodes_in, numbers_in
 from tests.support.qdevice_outputs import qdevice_sections
 from tests.support.recorded_evidence import (

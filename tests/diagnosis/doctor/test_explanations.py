@@ -17,12 +17,17 @@ from corotui.diagnosis.incidents.model import LoggedChange, LoggedChangeKind
 from corotui.directory.directory import Directory
 from corotui.engine.outcome import Outcome
 from corotui.engine.status import RolloutStatus
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent, LogLine
 from corotui.monitor.model import NodeView
 from corotui.ssh.fanout import Shells
 from corotui.ssh.remote_script import OutputSection
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import LogEvent, LogLine
-from corotui.workflow.failed_fixes import forget_solved, read_failed_fixes, record_failed_fix, record_failed_rollout
+from corotui.workflow.changes.failed_fixes import (
+    forget_solved,
+    read_failed_fixes,
+    record_failed_fix,
+    record_failed_rollout,
+)
 from tests.support.pacemaker_replay import about, diagnose, load, replay
 from tests.support.recorded_evidence import (
     CLUSTER,

@@ -8,7 +8,7 @@ from corotui.diagnosis.doctor.checks.failing_stops import STOP_FAILS
 from corotui.diagnosis.doctor.diagnose import Assessment, diagnose
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.model import LoggedChange, LoggedChangeKind
-from corotui.stack.logs.model import LogSet
+from corotui.logs.model import LogSet
 from tests.support.database_scene import Scene
 from tests.support.incident_logs import START, log_set
 

@@ -19,8 +19,8 @@ from corotui.diagnosis.doctor.report import Bundle, read_document, render_page
 from corotui.diagnosis.doctor.saved.incidents import incident_results
 from corotui.diagnosis.doctor.saved.past_time import diagnose_past, examined_period, incident_at
 from corotui.diagnosis.incidents.analysis import analyse
-from corotui.diagnosis.incidents.text import headline, short_cause
-from corotui.stack.logs.error_lines import ErrorCollector
+from corotui.diagnosis.incidents.text.incident import headline, short_cause
+from corotui.logs.errors.error_lines import ErrorCollector
 from tests.support.diagnosed_logs import CUT_OFF, FIREWALL, REJOINED, diagnosed_incidents
 from tests.support.fencing_logs import FAILED_RESOURCE, LOST_FIRST, PLANNED_STOP
 from tests.support.incident_logs import START, log_set, only_incident, shifted

@@ -14,11 +14,11 @@ from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.cluster_events import logged_events
 from corotui.diagnosis.incidents.fix_notes import note_text
 from corotui.diagnosis.incidents.model import PreventionKind, UnknownKind
-from corotui.diagnosis.incidents.presentation import link_sentence
-from corotui.diagnosis.incidents.text import cause_text, short_cause
+from corotui.diagnosis.incidents.text.incident import cause_text, short_cause
+from corotui.diagnosis.incidents.text.presentation import link_sentence
 from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.model import RingEvent
-from corotui.workflow.announcements import diagnosed_event
+from corotui.workflow.diagnosis.announcements import diagnosed_event
 from tests.support.diagnosed_logs import CUT_OFF, FIREWALL, REJOINED, RULE, diagnosed_incidents
 from tests.support.fencing_logs import FAILED_RESOURCE, ISOLATED, PLANNED_STOP, RETURNED
 from tests.support.incident_logs import START, log_set, shifted

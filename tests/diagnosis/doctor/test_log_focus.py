@@ -13,7 +13,8 @@ from corotui.diagnosis.doctor.guidance import Diagnosis
 from corotui.diagnosis.doctor.log_focus import FocusFinder, diagnosis_focus
 from corotui.diagnosis.log_context.focus import LENGTH, services_focus
 from corotui.monitor.services.check_result import CheckOutcome, ServiceCheckResult
-from corotui.monitor.stability.model import Period, RingPast, ServiceTransition
+from corotui.past.periods import Period
+from corotui.past.ring.model import RingPast, ServiceTransition
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.resource_config import ResourceConfig
 from tests.support import console_states, overviews

@@ -12,7 +12,7 @@ from corotui.diagnosis.doctor.examine import examine
 from corotui.directory.directory import Directory
 from corotui.errors import AuthenticationError, NodeUnreachableError
 from corotui.ssh.fanout import Shells
-from corotui.workflow.declarations import forget_declarations, read_declarations, record_declarations
+from corotui.workflow.changes.declarations import forget_declarations, read_declarations, record_declarations
 from tests.support.recorded_evidence import (
     CLUSTER,
     RecordedNode,

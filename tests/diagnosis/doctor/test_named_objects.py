@@ -15,9 +15,9 @@ from corotui.diagnosis.doctor.collect.context import build_context
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.collect.failed_objects import FindingSubject
 from corotui.diagnosis.doctor.collect.listeners import LISTENERS_SECTION, TcpListener, parse_listeners
+from corotui.logs.errors.failure_logs import resource_errors
 from corotui.monitor.model import NodeView
 from corotui.ssh.remote_script import with_functions
-from corotui.stack.logs.failure_logs import resource_errors
 from corotui.stack.pacemaker.resource_config import ResourceConfig
 from tests.support.pacemaker_replay import load, replay
 from tests.support.recorded_evidence import CLUSTER, findings, recorded_nodes

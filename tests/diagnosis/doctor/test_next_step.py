@@ -23,7 +23,7 @@ from corotui.diagnosis.doctor.advise.next_step import guide
 from corotui.diagnosis.doctor.assess.grouping import group_by_cause
 from corotui.diagnosis.doctor.checks.fencing_loops import fencing_loops
 from corotui.diagnosis.doctor.examine import Agents
-from corotui.diagnosis.incidents.model import FenceOutcome, IncidentKind
+from corotui.diagnosis.incidents.model import IncidentKind
 from corotui.monitor.events.kinds import EventFields, EventKind
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.forced_quorum import quorum_commands
@@ -33,6 +33,7 @@ from corotui.monitor.pacemaker_checks.codes import UNCLEAN
 from corotui.monitor.pacemaker_checks.findings import PacemakerChecks, with_pacemaker
 from corotui.monitor.pacemaker_checks.nodes import STILL_RUNNING_RISK
 from corotui.monitor.verdict.decide import cluster_verdict
+from corotui.past.statements import FenceOutcome
 from corotui.ssh.remote_script import OutputSection
 from corotui.stack.pacemaker.commands import pause_command, where_to_look
 from corotui.stack.pacemaker.holds import DevicePause, RepairHold

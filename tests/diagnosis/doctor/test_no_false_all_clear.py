@@ -8,7 +8,7 @@ import pytest
 
 from corotui.cluster.finding import Severity
 from corotui.diagnosis.doctor.from_files import FileDiagnosis, diagnose_files
-from corotui.stack.logs.limits import MAX_PARTS
+from corotui.logs.limits import MAX_PARTS
 from tests.support.archives import archive
 from tests.support.cibs import Tools, cib, edited, monitored, primitive, with_result
 from tests.support.command_line import CommandLine, run

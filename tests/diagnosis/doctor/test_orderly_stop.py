@@ -3,8 +3,8 @@
 import pytest
 
 from corotui.diagnosis.doctor.checks.pacemaker_daemons import logged_reason
+from corotui.logs.errors.failure_logs import daemon_errors
 from corotui.monitor.pacemaker_checks.host import PacemakerHost
-from corotui.stack.logs.failure_logs import daemon_errors
 
 SIDE_MESSAGE = "pacemakerd[7]:  error: Could not get executable for PID 9: No such process"
 ENDED = "systemd[1]: pacemaker.service: Deactivated successfully."

@@ -22,7 +22,7 @@ from corotui.monitor.quorum_device.qnetd import QnetdClient, QnetdReport, parse_
 from corotui.ssh.fanout import Shells
 from corotui.ssh.remote_script import OutputSection
 from corotui.stack.facts.model import Firewall
-from corotui.workflow.qnetd_host import examine_qnetd
+from corotui.workflow.diagnosis.qnetd_host import examine_qnetd
 from tests.support.assertions import assert_never_raises
 from tests.support.recorded_evidence import CLUSTER, FOLDER, RecordedNode, conf_of, no_sleep
 

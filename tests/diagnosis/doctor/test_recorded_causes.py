@@ -7,23 +7,16 @@ import pytest
 from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Severity
 from corotui.cluster.subject import Role
-from corotui.console.render.header import render_header
-from corotui.console.render.layout import RenderContext
 from corotui.diagnosis.doctor.assess.stored.for_status import recorded_causes
 from corotui.diagnosis.doctor.guidance import Diagnosis
 from corotui.monitor.diagnosis_trigger import symptoms_of
 from corotui.monitor.events.kinds import EventFields, EventKind
 from corotui.monitor.model import RingEvent
-from corotui.monitor.stability.model import (
-    Disturbance,
-    DisturbanceKind,
-    Interval,
-    IntervalKind,
-    Period,
-    RingPast,
-    Stability,
-)
-from corotui.workflow.announcements import Announcements
+from corotui.past.periods import Period
+from corotui.past.ring.model import Disturbance, DisturbanceKind, Interval, IntervalKind, RingPast, Stability
+from corotui.views.header import render_header
+from corotui.views.layout import RenderContext
+from corotui.workflow.diagnosis.announcements import Announcements
 from tests.support import console_states
 from tests.support.states import NAMES, NOW
 

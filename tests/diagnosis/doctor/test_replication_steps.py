@@ -27,8 +27,8 @@ from corotui.monitor.model import ClientAttempt, NodeView, Ring
 from corotui.monitor.pacemaker_checks.findings import with_pacemaker
 from corotui.monitor.services.coverage import describe_tested_clients
 from corotui.monitor.services.probes import with_attempts
-from corotui.monitor.stability.model import Disturbance, DisturbanceKind, RingPast
 from corotui.monitor.verdict.decide import cluster_verdict
+from corotui.past.ring.model import Disturbance, DisturbanceKind, RingPast
 from corotui.stack.facts.model import Firewall, NodeFacts
 from corotui.stack.pacemaker.cib_xml import CibCopy
 from corotui.stack.pacemaker.holds import RepairHold
@@ -36,7 +36,7 @@ from corotui.stack.pacemaker.redundancy import with_redundancy
 from corotui.stack.pacemaker.replica import Replica, ReplicaSource, ReplicaState
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import ResourceConfig
-from corotui.workflow.fix_plan import FixPlan
+from corotui.workflow.changes.fix_plan import FixPlan
 from tests.support import console_states, overviews
 from tests.support.cibs import cib, promotable
 from tests.support.facts_builder import interface

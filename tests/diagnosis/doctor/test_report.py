@@ -24,15 +24,15 @@ from corotui.diagnosis.doctor.saved import past_time as past_events
 from corotui.diagnosis.doctor.saved.archive_findings import diagnose_archive
 from corotui.diagnosis.doctor.saved.archives import ArchivedNode
 from corotui.diagnosis.doctor.saved.past_time import diagnose_past
-from corotui.diagnosis.incidents.change_records import package_events
+from corotui.diagnosis.incidents.live.change_records import package_events
 from corotui.diagnosis.incidents.model import LoggedChange, LoggedChangeKind
 from corotui.errors import FileError, NodeUnreachableError
+from corotui.logs import limits
+from corotui.logs.files.unpack import is_archive
+from corotui.logs.messages.explain import find_message
 from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.history.legacy import legacy_event
 from corotui.ssh.fanout import Shells
-from corotui.stack.logs import limits
-from corotui.stack.logs.unpack import is_archive
-from corotui.stack.messages import find_message
 from tests.support import reviews
 from tests.support.archives import archive
 from tests.support.doctor_assertions import in_order, nodes_in, numbers_in

@@ -4,7 +4,7 @@ import pytest
 
 from corotui.diagnosis.doctor.saved.status.reader import read_status
 from corotui.diagnosis.doctor.saved.text_parts import check_parts
-from corotui.stack.logs.parts import split_parts
+from corotui.logs.pasted.parts import split_parts
 
 HEAD = "Current DC: a (version 2.1.7) - partition with quorum\nOnline: [ a b ]\n"
 

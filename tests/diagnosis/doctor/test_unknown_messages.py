@@ -4,10 +4,10 @@ from pathlib import Path
 
 import pytest
 
+from corotui.logs.messages.clues import MessageReading, load_clues, understand
+from corotui.logs.messages.components import load_components
+from corotui.logs.pasted.shortening import completed
 from corotui.manual import page_names
-from corotui.stack.logs.shortening import completed
-from corotui.stack.messages.clues import MessageReading, load_clues, understand
-from corotui.stack.messages.components import load_components
 from corotui.stack.pacemaker.agent_results import usual_cause
 from tests.support.saved_input import crm_mon, diagnose, problems, timed, untimed
 

@@ -3,21 +3,18 @@
 import pytest
 
 from corotui.changes.reboot.job import HOLD_FILE
-from corotui.diagnosis.incidents import text
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.model import (
-    Confidence,
-    DowntimeKind,
     EntryRole,
-    FenceMethod,
-    FenceOutcome,
     Incident,
     IncidentKind,
     PreventionKind,
     TriggerKind,
     UnknownKind,
 )
-from corotui.stack.logs.kinds import LogKind
+from corotui.diagnosis.incidents.text import incident as text
+from corotui.logs.kinds import LogKind
+from corotui.past.statements import Confidence, DowntimeKind, FenceMethod, FenceOutcome
 from tests.support.incident_logs import NAMES, START, log_set, only_incident, shifted
 
 EARLIER = "-900 abc corosync A new membership (1.8) was formed. Members joined: 1 2 3"

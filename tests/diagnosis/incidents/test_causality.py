@@ -7,8 +7,8 @@ import pytest
 
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.severity import gravest
-from corotui.stack.logs.files import read_logs
-from corotui.stack.logs.recognize import message_event
+from corotui.logs.files.log_files import read_logs
+from corotui.logs.recognize import message_event
 from tests.support.command_line import CommandLine
 from tests.support.incident_logs import START, log_set, only_incident, shifted
 

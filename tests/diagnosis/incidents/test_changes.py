@@ -7,20 +7,14 @@ import pytest
 
 from corotui.diagnosis.doctor.assess.incidents import with_incidents
 from corotui.diagnosis.incidents.analysis import analyse
-from corotui.diagnosis.incidents.change_records import file_events, login_events, package_events
-from corotui.diagnosis.incidents.json_form import report_document
-from corotui.diagnosis.incidents.model import (
-    Confidence,
-    Incident,
-    IncidentKind,
-    LoggedChangeKind,
-    PreventionKind,
-    TriggerKind,
-)
+from corotui.diagnosis.incidents.live.change_records import file_events, login_events, package_events
+from corotui.diagnosis.incidents.model import Incident, IncidentKind, LoggedChangeKind, PreventionKind, TriggerKind
 from corotui.diagnosis.incidents.suspects import refers_to
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import LogEvent, LogLine
-from corotui.stack.logs.recognize import message_event
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent, LogLine
+from corotui.logs.recognize import message_event
+from corotui.past.statements import Confidence
+from corotui.views.incidents.json_form import report_document
 from tests.support.incident_logs import START, log_set, only_incident
 
 RUNNING = "-300 b controld Result of start operation for wiki on b: ok"

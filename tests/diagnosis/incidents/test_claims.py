@@ -6,9 +6,10 @@ from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, Severity
 from corotui.diagnosis.doctor.assess.incidents import incident_finding, with_incidents
 from corotui.diagnosis.incidents.analysis import analyse
-from corotui.diagnosis.incidents.model import Confidence, IncidentKind, TriggerKind
+from corotui.diagnosis.incidents.model import IncidentKind, TriggerKind
 from corotui.diagnosis.incidents.suspects import ObservedSymptom, changes_before
-from corotui.diagnosis.incidents.text import cause_text
+from corotui.diagnosis.incidents.text.incident import cause_text
+from corotui.past.statements import Confidence
 from tests.support.fencing_logs import CRASHED, PLANNED_STOP, REQUESTED, RETURNED
 from tests.support.incident_logs import START, log_set, only_incident
 

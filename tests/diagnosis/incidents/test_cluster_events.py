@@ -12,8 +12,8 @@ from corotui.monitor.events.hooks import Hook
 from corotui.monitor.events.kinds import EventCause, EventFields, EventKind
 from corotui.monitor.history.store import RingHistory
 from corotui.monitor.model import RingEvent
-from corotui.monitor.stability.model import ResourceOutage
 from corotui.monitor.stability.timeline import Axis, Mark, make_timeline
+from corotui.past.ring.model import ResourceOutage
 from tests.support.fencing_logs import CRASHED, FAILED_RESOURCE, LOST_FIRST, NOT_FENCED, PLANNED_STOP
 from tests.support.incident_logs import START, log_set, only_incident
 

@@ -8,14 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from corotui.diagnosis.incidents import live
-from corotui.diagnosis.incidents.live import NodeEvents, parse_output
+from corotui.diagnosis.incidents.live import collect as live
+from corotui.diagnosis.incidents.live.collect import NodeEvents, parse_output
 from corotui.diagnosis.incidents.model import OptionalRecord, UnreadRecord
+from corotui.logs.fence_history import missing_from
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import GapKind
+from corotui.logs.parser import KEY_PHRASES, PROGRAMS
 from corotui.ssh.remote_script import new_sentinel, sentinel_line, with_functions
-from corotui.stack.logs.fence_history import missing_from
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import GapKind
-from corotui.stack.logs.parser import KEY_PHRASES, PROGRAMS
 from tests.support.isolation import isolated_path
 
 AGE = 86400

@@ -7,10 +7,11 @@ from corotui.cluster.finding import Finding, Severity
 from corotui.diagnosis.doctor.assess.incidents import with_incidents
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.cluster_events import logged_events
-from corotui.diagnosis.incidents.model import Confidence, IncidentKind, TriggerKind
-from corotui.diagnosis.incidents.text import cause_text, short_cause
+from corotui.diagnosis.incidents.model import IncidentKind, TriggerKind
+from corotui.diagnosis.incidents.text.incident import cause_text, short_cause
+from corotui.logs.kinds import LogKind
 from corotui.monitor.events.kinds import EventKind
-from corotui.stack.logs.kinds import LogKind
+from corotui.past.statements import Confidence
 from tests.support.fencing_logs import (
     CRASHED,
     FAILED_RESOURCE,

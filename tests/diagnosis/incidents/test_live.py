@@ -6,13 +6,13 @@ from collections.abc import Sequence
 
 import pytest
 
-from corotui.diagnosis.incidents import live
 from corotui.diagnosis.incidents.analysis import analyse
-from corotui.diagnosis.incidents.live import SlowNodePolicy, collect_logs, find_incidents
+from corotui.diagnosis.incidents.live import collect as live
+from corotui.diagnosis.incidents.live.collect import SlowNodePolicy, collect_logs, find_incidents
 from corotui.diagnosis.incidents.model import IncidentKind, PreventionKind
 from corotui.errors import AuthenticationError, NodeUnreachableError, WorkError
+from corotui.logs.model import GapKind, LogSet
 from corotui.ssh.fanout import Shells, StopRequest
-from corotui.stack.logs.model import GapKind, LogSet
 from tests.support.fake_shell import FakeShell, Reply, Request, mark_of
 
 NOW = 1_790_000_000  # 2026-09-21 14:13:20 UTC

@@ -12,10 +12,10 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from corotui.diagnosis.incidents.analysis import analyse
-from corotui.stack.logs import text_input
-from corotui.stack.logs.files import read_logs
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import GapKind, LogEvent, LogLine, LogSet
+from corotui.logs import text_input
+from corotui.logs.files.log_files import read_logs
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import GapKind, LogEvent, LogLine, LogSet
 from tests.support.log_forms import CUTS, ENTRY_FORMS, TEXT_FORMS, entries, text
 
 pytestmark = pytest.mark.slow

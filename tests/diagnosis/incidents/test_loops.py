@@ -6,9 +6,9 @@ import pytest
 
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.cluster_events import logged_events
-from corotui.diagnosis.incidents.json_form import report_document
 from corotui.diagnosis.incidents.model import Incident
-from corotui.diagnosis.incidents.text import loop_text
+from corotui.diagnosis.incidents.text.incident import loop_text
+from corotui.views.incidents.json_form import report_document
 from tests.support.fencing_logs import ISOLATED, REQUESTED, RETURNED
 from tests.support.incident_logs import START, log_set, only_incident, shifted
 

@@ -4,8 +4,8 @@ import pytest
 
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.background import error_period
-from corotui.diagnosis.incidents.index import EventIndex
 from corotui.diagnosis.incidents.model import Incident
+from corotui.past.index import EventIndex
 from tests.support.fencing_logs import ISOLATED, LOST_FIRST, REQUESTED
 from tests.support.incident_logs import START, log_set, only_incident, shifted
 

@@ -5,15 +5,16 @@ from pathlib import Path
 
 import pytest
 
-from corotui.console.render.incidents import render_incident
-from corotui.console.render.layout import RenderContext
 from corotui.diagnosis.incidents.analysis import analyse
-from corotui.diagnosis.incidents.index import EventIndex
-from corotui.diagnosis.incidents.live import seconds_ahead
-from corotui.diagnosis.incidents.model import DowntimeEnding, DowntimeKind, IncidentKind, TriggerKind
+from corotui.diagnosis.incidents.live.collect import seconds_ahead
+from corotui.diagnosis.incidents.model import IncidentKind, TriggerKind
 from corotui.diagnosis.incidents.selection import select
-from corotui.stack.logs.files import read_logs
-from corotui.stack.logs.model import LogSource
+from corotui.logs.files.log_files import read_logs
+from corotui.logs.model import LogSource
+from corotui.past.index import EventIndex
+from corotui.past.statements import DowntimeEnding, DowntimeKind
+from corotui.views.incidents.rows import render_incident
+from corotui.views.layout import RenderContext
 from tests.support.fencing_logs import ISOLATED, NOT_FENCED, PLANNED_STOP
 from tests.support.incident_logs import START, log_set, only_incident
 from tests.support.ring_logs import losses, recorded_past

@@ -3,7 +3,8 @@
 import pytest
 
 from corotui.diagnosis.incidents.analysis import analyse
-from corotui.diagnosis.incidents.model import Downtime, DowntimeEnding, IncidentKind, TriggerKind
+from corotui.diagnosis.incidents.model import IncidentKind, TriggerKind
+from corotui.past.statements import Downtime, DowntimeEnding
 from tests.support.incident_logs import START, log_set, only_incident
 
 LOGS_CONTINUE = "900 abc systemd Started Nightly backup."

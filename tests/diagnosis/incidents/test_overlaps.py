@@ -6,10 +6,10 @@ import pytest
 
 from corotui.diagnosis.doctor.assess.incidents import incident_finding
 from corotui.diagnosis.incidents.analysis import analyse
-from corotui.diagnosis.incidents.downtime_text import downtime_text, overlap_text
-from corotui.diagnosis.incidents.json_form import report_document
 from corotui.diagnosis.incidents.loops import _merged
 from corotui.diagnosis.incidents.selection import select
+from corotui.diagnosis.incidents.text.downtimes import downtime_text, overlap_text
+from corotui.views.incidents.json_form import report_document
 from tests.support.incident_logs import log_set, only_incident
 
 ON_B = """

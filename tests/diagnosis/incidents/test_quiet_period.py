@@ -7,12 +7,12 @@ import pytest
 from corotui.cluster.finding import Severity
 from corotui.diagnosis.doctor.assess.incidents import incident_finding
 from corotui.diagnosis.incidents.analysis import analyse
-from corotui.diagnosis.incidents.quiet_period import PHRASES, is_quiet, may_show_failure
+from corotui.diagnosis.incidents.live.quiet_period import PHRASES, is_quiet, may_show_failure
 from corotui.errors import NodeUnreachableError
+from corotui.logs.files.log_files import LogFiles
+from corotui.logs.files.material import Material
+from corotui.logs.kinds import LogKind
 from corotui.ssh.fanout import Shells
-from corotui.stack.logs.files import LogFiles
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.material import Material
 from tests.support.fake_shell import FakeShell, Reply
 
 RECORDINGS = Path(__file__).parents[2] / "fixtures" / "incidents"

@@ -14,10 +14,11 @@ from pathlib import Path
 import pytest
 
 from corotui.diagnosis.incidents.analysis import analyse
-from corotui.diagnosis.incidents.model import Confidence, FenceOutcome, IncidentKind, TriggerKind
-from corotui.diagnosis.incidents.text import headline, summary
-from corotui.stack.logs.files import read_logs
-from corotui.stack.logs.model import LogSet
+from corotui.diagnosis.incidents.model import IncidentKind, TriggerKind
+from corotui.diagnosis.incidents.text.incident import headline, summary
+from corotui.logs.files.log_files import read_logs
+from corotui.logs.model import LogSet
+from corotui.past.statements import Confidence, FenceOutcome
 from tests.support import partial_logs
 
 pytestmark = pytest.mark.slow

@@ -5,9 +5,9 @@ from html.parser import HTMLParser
 import pytest
 from markdown_it import MarkdownIt
 
-from corotui.diagnosis.incidents.html import render_html
-from corotui.diagnosis.incidents.markdown import render_markdown
 from corotui.diagnosis.incidents.model import Incident
+from corotui.views.incidents.html import render_html
+from corotui.views.incidents.markdown import render_markdown
 from tests.support import incident_samples as samples
 
 HOSTILE = [

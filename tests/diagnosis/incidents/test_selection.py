@@ -5,11 +5,12 @@ from dataclasses import replace
 import pytest
 
 from corotui.diagnosis.incidents.analysis import analyse
-from corotui.diagnosis.incidents.listing import list_incidents
 from corotui.diagnosis.incidents.model import IncidentKind, IncidentReport, LinkFailures, Loop
 from corotui.diagnosis.incidents.present_state import NO_FAILURE, present_of
 from corotui.diagnosis.incidents.selection import Question, SelectedBy, Selection, ended_at, select
-from corotui.diagnosis.incidents.selection_text import console_lead_text, lead_paragraphs, leading_link
+from corotui.diagnosis.incidents.text.listing import list_incidents
+from corotui.diagnosis.incidents.text.selection import console_lead_text, lead_paragraphs, leading_link
+from corotui.logs.past_times import PastPeriod
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.health import HealthKind, HealthProblem
 from corotui.monitor.membership import merge_views
@@ -17,7 +18,6 @@ from corotui.monitor.model import LinkView, NodeView, Ring
 from corotui.monitor.services.check_result import CheckOutcome, ServiceCheckResult
 from corotui.monitor.services.checks import with_checks
 from corotui.monitor.verdict.decide import cluster_verdict
-from corotui.stack.logs.past_times import PastPeriod
 from tests.support import long_logs as logs
 from tests.support import overviews
 from tests.support.incident_logs import START, log_set

@@ -7,10 +7,6 @@ import pytest
 
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.model import (
-    Confidence,
-    DowntimeEnding,
-    FenceMethod,
-    FenceOutcome,
     Incident,
     IncidentKind,
     Prevention,
@@ -20,8 +16,9 @@ from corotui.diagnosis.incidents.model import (
     UnknownKind,
 )
 from corotui.diagnosis.incidents.severity import gravest
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import LogSet
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogSet
+from corotui.past.statements import Confidence, DowntimeEnding, FenceMethod, FenceOutcome
 from tests.support.incident_logs import START, log_set, only_incident
 
 LOGS_CONTINUE = "900 abc systemd Started Nightly backup."

@@ -14,9 +14,9 @@ import pytest
 
 from corotui.diagnosis.incidents.advice import for_decision
 from corotui.diagnosis.incidents.analysis import analyse_index
-from corotui.diagnosis.incidents.index import EventIndex
-from corotui.diagnosis.incidents.verification import verify_in_files, verify_on_nodes
-from corotui.stack.logs.files import read_logs
+from corotui.diagnosis.incidents.live.verification import verify_in_files, verify_on_nodes
+from corotui.logs.files.log_files import read_logs
+from corotui.past.index import EventIndex
 from corotui.stack.pacemaker.offline import local_shell
 from corotui.stack.pacemaker.values import INFINITY
 from tests.support.command_line import CommandLine

@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from corotui.diagnosis.incidents.analysis import analyse, analyse_index
-from corotui.diagnosis.incidents.index import EventIndex
-from corotui.diagnosis.incidents.live_errors import with_last_errors
+from corotui.diagnosis.incidents.live.errors import with_last_errors
 from corotui.errors import NodeUnreachableError
+from corotui.past.index import EventIndex
 from corotui.ssh.fanout import Shells
 from tests.support.command_line import CommandLine
 from tests.support.fake_shell import FakeShell, Reply, Request, mark_of

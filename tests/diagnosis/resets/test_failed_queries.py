@@ -19,8 +19,6 @@ from corotui.changes.config.plan.services import make_service_plan
 from corotui.cli import exit_codes, gate
 from corotui.cli.main import main
 from corotui.diagnosis.doctor.examine import examine
-from corotui.diagnosis.resets.consequences import IMPACT_UNKNOWN
-from corotui.diagnosis.resets.model import StackQuery
 from corotui.engine.approve.approval import approve
 from corotui.engine.predict.prediction import Prediction, Predictor
 from corotui.engine.predict.situation import Situation
@@ -29,6 +27,8 @@ from corotui.engine.requests import Repair, ServiceRequest
 from corotui.errors import RefusedError
 from corotui.monitor.model import NodeView
 from corotui.monitor.node_report import make_view, parse_report
+from corotui.resets.consequences import IMPACT_UNKNOWN
+from corotui.resets.model import StackQuery
 from corotui.ssh.remote_script import split_sections
 from tests.support import stacks
 from tests.support.fake_dependencies import FakeConnections, restore_dependencies, use

@@ -7,12 +7,12 @@ import pytest
 from corotui.changes.config.plan.services import make_service_plan
 from corotui.changes.fix.impact import remedy_predictor
 from corotui.cluster.finding import Remedy
-from corotui.diagnosis.resets.dlm import Dlm
-from corotui.diagnosis.resets.model import StackQuery
-from corotui.diagnosis.resets.sbd import Sbd
 from corotui.engine.approve.approval import required_flags
 from corotui.engine.predict.situation import Situation
 from corotui.engine.requests import Repair, ServiceRequest, StartOrder
+from corotui.resets.dlm import Dlm
+from corotui.resets.model import StackQuery
+from corotui.resets.sbd import Sbd
 from corotui.stack.pacemaker.cib import FenceDevice
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import ResourceConfig

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from corotui.cluster.gaps import FailureKind, ToolFailure
-from corotui.diagnosis.resets.proxmox import ArmState, ProxmoxHa, parse_proxmox
+from corotui.resets.proxmox import ArmState, ProxmoxHa, parse_proxmox
 from corotui.ssh.remote_script import OutputSection
 
 NOW = 5000

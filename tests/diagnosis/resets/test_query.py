@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from corotui.diagnosis.resets.dlm import parse_dlm
-from corotui.diagnosis.resets.query import SCRIPT, fetch_node_stack
-from corotui.diagnosis.resets.sbd import parse_sbd
+from corotui.resets.dlm import parse_dlm
+from corotui.resets.query import SCRIPT, fetch_node_stack
+from corotui.resets.sbd import parse_sbd
 from corotui.stack.pacemaker.cib import TicketRule
 from corotui.stack.pacemaker.cib_xml import parse_cib
 from corotui.stack.pacemaker.fencing import fence_coverage

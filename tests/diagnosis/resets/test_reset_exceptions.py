@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from corotui.diagnosis.resets.sbd import parse_sbd
 from corotui.engine.approve.approval import required_flags
+from corotui.resets.sbd import parse_sbd
 from corotui.stack.pacemaker.cib import FenceDevice
 from corotui.stack.pacemaker.fencing import CoverageKind, fence_coverage
 from corotui.stack.pacemaker.resource import Resource

@@ -4,9 +4,9 @@ import pytest
 
 from corotui.conf.constants import DEFAULT_RELEASE
 from corotui.conf.summary import summarize
-from corotui.diagnosis.resets.model import NodeStack, Stack, StackQuery
-from corotui.diagnosis.resets.sbd import Sbd
 from corotui.diagnosis.review.configuration import configuration_digest
+from corotui.resets.model import NodeStack, Stack, StackQuery
+from corotui.resets.sbd import Sbd
 from corotui.stack.pacemaker.cib_xml import CibCopy
 
 CONF = """totem {

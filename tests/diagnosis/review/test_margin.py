@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from corotui.cluster.finding import Finding
-from corotui.monitor.stability.model import Disturbance, DisturbanceCause, DisturbanceKind, TokenTimers
+from corotui.past.ring.model import Disturbance, DisturbanceCause, DisturbanceKind, TokenTimers
 from tests.support import reviews
 from tests.support.stability import failed_link, paused, with_past
 

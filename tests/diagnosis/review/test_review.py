@@ -7,10 +7,6 @@ import pytest
 from corotui.cluster.basis import SEEN
 from corotui.cluster.cluster_toml import parse_cluster
 from corotui.cluster.finding import Finding, Severity
-from corotui.console.render.layout import RenderContext
-from corotui.console.render.review import render_outcomes
-from corotui.diagnosis.resets.model import Stack
-from corotui.diagnosis.resets.sbd import Sbd
 from corotui.diagnosis.review.evaluate import make_review
 from corotui.diagnosis.review.evidence import NodeFencing
 from corotui.diagnosis.review.failures import list_failures
@@ -19,6 +15,8 @@ from corotui.diagnosis.review.text import describe_failure, outcome_cells
 from corotui.errors import FileError
 from corotui.monitor.model import LinkView, NodeView
 from corotui.monitor.quorum import critical_members, running_rules
+from corotui.resets.model import Stack
+from corotui.resets.sbd import Sbd
 from corotui.stack.facts.model import Cloud
 from corotui.stack.pacemaker.cib import FenceDevice, FencingLevel
 from corotui.stack.pacemaker.cib_xml import CibCopy, parse_cib
@@ -26,6 +24,8 @@ from corotui.stack.pacemaker.moves import MoveConstraint
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.resource_config import Location
 from corotui.stack.pacemaker.status import Failure
+from corotui.views.layout import RenderContext
+from corotui.views.review import render_outcomes
 from tests.support.reviews import DB, DEVICE, cluster, node_facts, review
 from tests.support.stacks import POWER, WATCHDOG
 

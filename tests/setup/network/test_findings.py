@@ -8,7 +8,7 @@ from corotui.cluster.gaps import FailureKind, QueryGap, ToolFailure, Topic
 from corotui.cluster.model import Install
 from corotui.setup.network.findings import findings
 from corotui.stack.facts.model import Interface, NodeFacts
-from corotui.workflow.findings import collect_findings
+from corotui.workflow.setup.findings import collect_findings
 from corotui.workflow.state import Step
 from tests.support.facts_builder import facts, interface, ips
 

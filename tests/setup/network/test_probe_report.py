@@ -7,11 +7,11 @@ import pytest
 
 from corotui.cluster.finding import Finding, Severity
 from corotui.conf.document import parse
-from corotui.console.render.layout import RenderContext, plain_text
-from corotui.console.render.network import render_probe
 from corotui.setup.network.probe_report import ProbeReport, report_probe
 from corotui.setup.network.probing.observations import EndState, Observations, QnetdServer
 from corotui.stack.facts.model import Cloud, Firewall, NodeFacts
+from corotui.views.layout import RenderContext, plain_text
+from corotui.views.network import render_probe
 from tests.support.facts_builder import facts
 from tests.support.simulated_probe import SimulatedFault, between, into, simulate
 

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from corotui.diagnosis.resets.model import NodeStack, Stack
+from corotui.resets.model import NodeStack, Stack
 from corotui.stack.pacemaker.partitions import describe_imminent_splits, describe_splits, with_partitions
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerNode, PacemakerStatus

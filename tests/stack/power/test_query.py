@@ -8,8 +8,8 @@ import pytest
 from corotui.changes.fence_devices.addition import power_refusals, query_devices
 from corotui.cluster.finding import Severity
 from corotui.errors import NodeUnreachableError, UsageError
+from corotui.logs.messages.glossary import load_finding_codes
 from corotui.ssh.fanout import Shells
-from corotui.stack.messages.glossary import load_finding_codes
 from corotui.stack.power.devices import draft_device
 from corotui.stack.power.findings import power_findings
 from corotui.stack.power.matrix import PowerMatrix, PowerProblem, PowerReason, PowerState

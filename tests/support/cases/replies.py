@@ -22,7 +22,7 @@ from corotui.monitor.services import client_probe, probes
 from corotui.ssh.commands import CommandShell
 from corotui.ssh.connections import Connections
 from corotui.ssh.shell import CommandResult
-from corotui.workflow import qnetd_host
+from corotui.workflow.diagnosis import qnetd_host
 from tests.support.simulation.clock import Clock, VirtualLoop
 from tests.support.vms.replay import query_name
 

@@ -9,8 +9,8 @@ from functools import partial
 import pytest
 
 from corotui.monitor.diagnosis_trigger import symptoms_of
-from corotui.workflow.announcements import diagnosed_event
-from corotui.workflow.doctor import Doctor
+from corotui.workflow.diagnosis.announcements import diagnosed_event
+from corotui.workflow.diagnosis.doctor import Doctor
 from corotui.workflow.state import Step, WorkflowState
 from corotui.workflow.status import StatusQuery
 from tests.support.cases.recordings import RecordedCase

@@ -18,7 +18,7 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from corotui.cluster.dataclass_json import decode, encode
-from corotui.stack.logs.parser import KEY_PHRASES, PROGRAMS
+from corotui.logs.parser import KEY_PHRASES, PROGRAMS
 from tests.support.cases.replies import Answer, Conversation, replay
 
 RECORDINGS = Path(__file__).parents[2] / "fixtures" / "cts"

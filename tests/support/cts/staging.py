@@ -8,8 +8,8 @@ from pathlib import Path
 from xml.etree import ElementTree as ET
 
 from corotui import practice as practice_clusters
+from corotui.logs.parser import KEY_PHRASES
 from corotui.practice import PracticeCluster, Shape
-from corotui.stack.logs.parser import KEY_PHRASES
 from tests.support.cases.replies import Conversation, record
 from tests.support.cases.staging import ERASE_JOURNAL
 from tests.support.cts.recordings import BASELINE, Step, View, view_words

@@ -21,8 +21,8 @@ from typing import Any, NoReturn
 
 from corotui.__main__ import main as command_line
 from corotui.cli.definitions import COMMANDS
+from corotui.logs.messages.dictionary import load_messages
 from corotui.practice import PracticeCluster
-from corotui.stack.messages.dictionary import load_messages
 from tests.support.described_documents import assert_described
 from tests.support.nodes.ring_setup import START, conf_text, inside, wait_for_members
 

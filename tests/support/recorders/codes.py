@@ -34,14 +34,14 @@ from corotui.conf.constants import BASE_PORT
 from corotui.diagnosis.doctor.diagnose import diagnose
 from corotui.diagnosis.doctor.report import Bundle, read_document, write_document
 from corotui.diagnosis.doctor.saved.case import SavedCase
-from corotui.diagnosis.resets.consequences import StackRisk
-from corotui.diagnosis.resets.risks import transition_risks
 from corotui.diagnosis.review.evaluate import make_review
 from corotui.engine.approve.overrides import impact_refusals
 from corotui.engine.approve.refusal import Refusal
 from corotui.monitor.membership import merge_views
 from corotui.monitor.pacemaker_checks.findings import with_pacemaker
 from corotui.monitor.quorum_device.qdevice import find_qdevice_faults
+from corotui.resets.consequences import StackRisk
+from corotui.resets.risks import transition_risks
 from corotui.setup.network import findings as network
 from corotui.setup.network.probe_report import report_probe
 from corotui.setup.prerequisites import checks as prerequisites

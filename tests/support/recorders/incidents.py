@@ -10,7 +10,7 @@ from pathlib import Path
 
 from corotui.cluster.dataclass_json import encode
 from corotui.diagnosis.incidents.analysis import analyse
-from corotui.stack.logs.files import read_logs
+from corotui.logs.files.log_files import read_logs
 
 
 def record(out: Path) -> None:

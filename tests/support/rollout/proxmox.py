@@ -5,9 +5,9 @@ from dataclasses import replace
 from typing import Any
 
 from corotui.conf.document import config_version, parse
-from corotui.diagnosis.resets.model import NodeStack
-from corotui.diagnosis.resets.proxmox import ProxmoxHa
 from corotui.engine.nodes.snapshot import NodeSnapshot
+from corotui.resets.model import NodeStack
+from corotui.resets.proxmox import ProxmoxHa
 from corotui.ssh.file_scripts import sha256_of
 from corotui.stack.facts.gather import PROXMOX
 from corotui.stack.facts.pmxcfs import Pmxcfs, PmxcfsState

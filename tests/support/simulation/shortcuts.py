@@ -5,8 +5,8 @@ from functools import lru_cache
 
 import pytest
 
-from corotui.diagnosis.resets import query as stack_query
 from corotui.directory import database, files
+from corotui.resets import query as stack_query
 from corotui.stack.pacemaker import query, simulation
 from corotui.stack.pacemaker.cib_xml import CibCopy, parse_cib
 from corotui.stack.pacemaker.scenario import Scenario, with_scenario

@@ -26,7 +26,8 @@ from corotui.engine.approve.approval import ChangePlan, all_overrides, approve
 from corotui.engine.approve.overrides import NO_OVERRIDES, Overrides
 from corotui.engine.approve.refusal import Override
 from corotui.engine.cycle import access
-from corotui.workflow import node_shells, qnetd_host
+from corotui.workflow import node_shells
+from corotui.workflow.diagnosis import qnetd_host
 from tests.support.simulation.clock import ProcessEndedError, VirtualLoop
 from tests.support.simulation.cluster import SimulatedCluster
 from tests.support.simulation.connection import SimulatedConnections

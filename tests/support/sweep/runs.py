@@ -32,13 +32,13 @@ from corotui.diagnosis.incidents.model import Incident
 from corotui.engine.approve.approval import Approved, ChangePlan, gate_json
 from corotui.engine.approve.recovery_plan import RecoveryPlan
 from corotui.engine.cycle import access
-from corotui.monitor.stability.explanations import KnownEvents
-from corotui.monitor.stability.model import Disturbance, DisturbanceKind
+from corotui.past.ring.explanations import KnownEvents
+from corotui.past.ring.model import Disturbance, DisturbanceKind
 from corotui.ssh.connections import Connections
 from corotui.ssh.shell import CommandResult
-from corotui.workflow import qnetd_host
-from corotui.workflow.fix_plan import FixPlan
-from corotui.workflow.nodes import Nodes
+from corotui.workflow.changes.fix_plan import FixPlan
+from corotui.workflow.diagnosis import qnetd_host
+from corotui.workflow.setup.nodes import Nodes
 from tests.support.simulation.clock import Clock, VirtualLoop
 from tests.support.sweep.nodes import Breakage, Request, SweptNode
 

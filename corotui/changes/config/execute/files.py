@@ -14,11 +14,11 @@ from corotui.engine.nodes import service
 from corotui.engine.nodes.node_plan import ABSENT, STARTS, KeyAction, NodePlan, ServiceAction
 from corotui.engine.record.journal import COMMIT, STAGE, TEST
 from corotui.errors import CommandTimeoutError, RefusedError, WorkError
+from corotui.logs.messages.start_reasons import causal_lines, is_reload_applied
 from corotui.ssh import file_scripts
 from corotui.ssh.fanout import NodeResults
 from corotui.ssh.remote_script import RemoteScript
 from corotui.ssh.shell import Shell
-from corotui.stack.messages.start_reasons import causal_lines, is_reload_applied
 
 _AGAIN = "corotui tests again"
 """The marker on stderr that separates the output of a failed `corosync -t` from the output of its retry."""

@@ -33,7 +33,6 @@ from corotui.changes.config.proxmox.completion import complete_rollback
 from corotui.changes.config.proxmox.publishing import is_restoring, restored_conf, restored_sums
 from corotui.cluster.events import ProgressState, StepChanged
 from corotui.cluster.phrasing import format_by_node, format_count, format_list
-from corotui.diagnosis.resets.consequences import Reset, ResetReason
 from corotui.engine.approve.harms import Harm, HarmKind
 from corotui.engine.nodes.snapshot import take_snapshot
 from corotui.engine.outcome import Outcome
@@ -47,6 +46,7 @@ from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError, WorkError
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.model import Ring
+from corotui.resets.consequences import Reset, ResetReason
 from corotui.ssh.fanout import NodeResults, all_errors, on_nodes
 
 

@@ -76,7 +76,6 @@ from corotui.changes.config.proxmox.ha import pause_ha
 from corotui.cluster.events import EventSink, ProgressState, ignore_event
 from corotui.cluster.finding import TRANSIENT_CODES, Severity
 from corotui.cluster.phrasing import format_count, format_list
-from corotui.diagnosis.resets.reset_text import describe_resets, group_resets
 from corotui.directory.directory import Directory
 from corotui.engine.approve.approval import Approved
 from corotui.engine.change import Ending, LockedChange, run_change
@@ -95,11 +94,12 @@ from corotui.engine.record.journal import (
 from corotui.engine.site import Site
 from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError, NodeUnreachableError, RefusedError, WorkError
+from corotui.logs.messages.start_reasons import causal_lines
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.model import Ring
+from corotui.resets.reset_text import describe_resets, group_resets
 from corotui.ssh.fanout import NodeResults, Shells, StopRequest, on_each
 from corotui.ssh.file_scripts import sha256_of
-from corotui.stack.messages.start_reasons import causal_lines
 
 RECOVER = "Run `corotui recover` to try again, or `corotui recover --undo` to roll back."
 """The advice that is shown when a rollout ends unfinished and needs recovery."""

@@ -23,7 +23,7 @@ lazy from corotui.diagnosis.doctor.advise.planned_steps import PlannedSteps, err
 lazy from corotui.diagnosis.doctor.assess.incidents import RECENT
 lazy from corotui.diagnosis.doctor.collect.context import DiagnosisContext, build_context
 lazy from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
-lazy from corotui.diagnosis.incidents.live import find_incidents
+lazy from corotui.diagnosis.incidents.live.collect import find_incidents
 lazy from corotui.diagnosis.incidents.model import IncidentReport
 lazy from corotui.engine.predict.second_instances import check_running
 

@@ -3,12 +3,12 @@
 from collections.abc import Sequence
 
 from corotui.cluster.phrasing import format_list
-from corotui.diagnosis.resets.model import is_dlm_agent
 from corotui.engine.nodes.node_plan import STOPS, NodePlan, ServiceAction
 from corotui.engine.predict.inputs import PlanInputs
 from corotui.engine.predict.prediction import granted_tickets
 from corotui.engine.predict.resets import stack_of
 from corotui.engine.requests import StartOrder
+from corotui.resets.model import is_dlm_agent
 from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.status import Pacemaker
 

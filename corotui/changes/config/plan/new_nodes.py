@@ -22,10 +22,10 @@ from corotui.changes.config.node_secrets import (
 from corotui.changes.config.plan.manual_steps import find_manual_steps
 from corotui.changes.config.plan.newcomer import DEVICE_UNIT, Newcomer, Peers, find_new_nodes, find_peers
 from corotui.cluster.commands import quote
-from corotui.diagnosis.resets.sbd import Sbd
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.nodes.new_nodes import NO_ADDITIONS, Additions, CopiedFile, Installation, NodeSetup, UnitChange
 from corotui.engine.predict.inputs import PlanInputs
+from corotui.resets.sbd import Sbd
 from corotui.setup.prerequisites.packages import install_command_to_type
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.stack.power.calls import CIBSECRET_DIRECTORY

@@ -10,11 +10,11 @@ from corotui.classes import dataclass
 from corotui.cluster.commands import ServiceManager
 from corotui.cluster.model import InstallMethod
 from corotui.conf.document import option_value, parse
-from corotui.diagnosis.resets.model import Stack
-from corotui.diagnosis.resets.sbd import Sbd
 from corotui.engine.nodes.fence_secrets import is_secret_path
 from corotui.engine.nodes.node_plan import STARTS
 from corotui.engine.predict.inputs import PlanInputs, choose_service_actions
+from corotui.resets.model import Stack
+from corotui.resets.sbd import Sbd
 from corotui.setup.prerequisites.corosync import has_pacemaker
 from corotui.setup.prerequisites.fence_agents import install_fence_agent
 from corotui.setup.prerequisites.packages import install_packages, install_service

@@ -40,9 +40,6 @@ from corotui.conf import summary
 from corotui.conf.codes import CODE_INFO
 from corotui.conf.constants import CONF_PATH
 from corotui.conf.summary import file_mode
-from corotui.diagnosis.resets.consequences import Layer
-from corotui.diagnosis.resets.reset_text import describe_layers
-from corotui.diagnosis.resets.resets import resetting_layers
 from corotui.engine.approve.refusal import Override, Refusal
 from corotui.engine.declaration import ONLY_NODES, OtherSources
 from corotui.engine.nodes.node_plan import ROOT_READABLE, ConfAction, KeyAction, NodePlan, ServiceAction
@@ -59,6 +56,9 @@ from corotui.engine.predict.resets import stack_of
 from corotui.engine.requests import DEFAULT_OPTIONS, PlanOptions
 from corotui.monitor import query as ring_query
 from corotui.monitor.changes.outside import NO_BASELINE, Baseline
+from corotui.resets.consequences import Layer
+from corotui.resets.reset_text import describe_layers
+from corotui.resets.resets import resetting_layers
 from corotui.setup.source.oldest_release import release_for
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.stack.facts.model import NodeFacts

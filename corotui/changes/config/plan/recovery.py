@@ -7,7 +7,6 @@ from typing import NamedTuple
 from corotui.changes.config.model import Plan
 from corotui.changes.config.plan.device import has_device
 from corotui.conf.constants import DEFAULT_RELEASE
-from corotui.diagnosis.resets.consequences import IMPACT_UNKNOWN
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.nodes.node_plan import ABSENT, STARTS, STOPS, NodePlan, ServiceAction
 from corotui.engine.nodes.snapshot import NodeSnapshot
@@ -18,6 +17,7 @@ from corotui.engine.predict.votes import quorum_during_stops, stop_groups
 from corotui.engine.requests import StartOrder
 from corotui.monitor.model import Ring
 from corotui.monitor.quorum import forecast_stop, loses_majority
+from corotui.resets.consequences import IMPACT_UNKNOWN
 from corotui.ssh.file_scripts import PREVIOUS_SUFFIX
 
 

@@ -5,7 +5,6 @@ from dataclasses import replace
 
 from corotui.changes.config.plan.forecast import plan_context
 from corotui.changes.config.plan.services import make_service_plan
-from corotui.diagnosis.resets.unknowns import unknown_impact
 from corotui.engine.predict.impact import Impact, QuorumEffect, QuorumImpact, Rollback
 from corotui.engine.predict.prediction import Predictor
 from corotui.engine.predict.resets import stack_of, with_resets
@@ -13,6 +12,7 @@ from corotui.engine.predict.settings import settings_predictor
 from corotui.engine.predict.situation import Situation
 from corotui.engine.predict.votes import is_quorate_now, is_quorate_with
 from corotui.engine.requests import ServiceRequest
+from corotui.resets.unknowns import unknown_impact
 from corotui.ssh.fanout import Shells
 
 

@@ -7,11 +7,11 @@ from corotui.cluster.commands import command
 from corotui.cluster.limits import MAX_LISTED, MAX_NAME
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.cluster.text import one_line
-from corotui.diagnosis.resets.resets import unfenceable_nodes
-from corotui.diagnosis.resets.transition import corosync_settings
 from corotui.engine.approve.refusal import Override, Refusal
 from corotui.engine.predict.inputs import PlanInputs
 from corotui.engine.predict.resets import stack_of
+from corotui.resets.resets import unfenceable_nodes
+from corotui.resets.transition import corosync_settings
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.cib_resources import split_names
 

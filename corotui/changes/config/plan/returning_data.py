@@ -5,12 +5,12 @@ from dataclasses import replace
 
 from corotui.changes.config.model import Plan
 from corotui.classes import dataclass
-from corotui.diagnosis.resets.consequences import StackRisk
-from corotui.diagnosis.resets.unknowns import unknown_impact
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.predict.impact import QuorumEffect
 from corotui.engine.predict.inputs import PlanInputs
 from corotui.engine.predict.resets import stack_of, stopped_pacemakers
+from corotui.resets.consequences import StackRisk
+from corotui.resets.unknowns import unknown_impact
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.agents import holds_data
 from corotui.stack.pacemaker.cib import Cib

@@ -4,8 +4,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from corotui.changes.config.model import Plan
-from corotui.diagnosis.resets.model import Stack
 from corotui.engine.predict.impact import ServiceEffect, ServiceImpact
+from corotui.resets.model import Stack
 from corotui.stack.pacemaker.status import Pacemaker
 
 

@@ -6,11 +6,11 @@ from corotui.changes.config.plan.two_node import unfenceable_after
 from corotui.cluster.phrasing import format_count
 from corotui.conf.document import parse
 from corotui.conf.effects import QuorumConfig, compute_quorum
-from corotui.diagnosis.resets.risks import find_risks
-from corotui.diagnosis.resets.transition import corosync_settings
 from corotui.engine.approve.refusal import Override, Refusal
 from corotui.engine.predict.inputs import PlanInputs
 from corotui.engine.predict.resets import stack_of
+from corotui.resets.risks import find_risks
+from corotui.resets.transition import corosync_settings
 
 TOLERANCE_LOWERED = "tolerance-lowered"
 

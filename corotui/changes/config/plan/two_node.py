@@ -6,10 +6,10 @@ from dataclasses import replace
 from corotui.cluster.phrasing import format_list
 from corotui.conf.document import conf_nodes, option_value, parse
 from corotui.conf.edit import remove_option
-from corotui.diagnosis.resets.resets import unfenceable_nodes
-from corotui.diagnosis.resets.transition import corosync_settings
 from corotui.engine.predict.inputs import PlanInputs
 from corotui.engine.predict.resets import stack_of
+from corotui.resets.resets import unfenceable_nodes
+from corotui.resets.transition import corosync_settings
 
 _OPTION = "quorum.two_node"
 

@@ -8,10 +8,10 @@ from corotui.cluster.events import Purpose
 from corotui.cluster.gaps import Topic
 from corotui.cluster.phrasing import MAX_NAMES, format_list
 from corotui.cluster.text import lines_of, one_line
-from corotui.diagnosis.resets.proxmox import ProxmoxHa, fetch_proxmox
 from corotui.errors import WorkError
 from corotui.monitor.proxmox.ha import HaGuest, HaStatus, fetch_ha
 from corotui.patterns import regex
+from corotui.resets.proxmox import ProxmoxHa, fetch_proxmox
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, RemoteScript
 from corotui.ssh.shell import Shell
 

@@ -10,9 +10,9 @@ from corotui.changes.config.execute.run import RolloutRun
 from corotui.changes.config.proxmox.steps import HaPause, PauseMethod
 from corotui.cluster.events import ProgressState
 from corotui.cluster.phrasing import format_list
-from corotui.diagnosis.resets.proxmox import ArmState, ProxmoxHa, fetch_proxmox
 from corotui.engine.record.journal import HA
 from corotui.errors import CorotuiError, WorkError
+from corotui.resets.proxmox import ArmState, ProxmoxHa, fetch_proxmox
 from corotui.ssh.fanout import NodeResults, StopRequest, attempts, on_each
 
 LIMITS = {PauseMethod.DISARM: 120.0, PauseMethod.MAINTENANCE: 900.0}

@@ -9,11 +9,11 @@ from corotui.changes.config.proxmox.refusals import PVE_CONF, PVE_STAGED, pmxcfs
 from corotui.changes.config.proxmox.steps import HA_MANAGER, HaPause, PauseMethod, ProxmoxSteps
 from corotui.cluster.phrasing import format_list
 from corotui.conf.document import config_version, parse
-from corotui.diagnosis.resets.consequences import ResetReason
-from corotui.diagnosis.resets.proxmox import ArmState
 from corotui.engine.nodes.node_plan import ServiceAction
 from corotui.engine.predict.inputs import PlanInputs, is_proxmox
 from corotui.engine.predict.votes import is_quorate_now
+from corotui.resets.consequences import ResetReason
+from corotui.resets.proxmox import ArmState
 
 PUBLISH_COMMAND = f"mv {PVE_STAGED} {PVE_CONF}"
 

@@ -22,15 +22,15 @@ from corotui.diagnosis.doctor.assess.named_objects import is_retry, with_correct
 from corotui.diagnosis.doctor.checks.pacemaker_daemons import known_reason
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, pacemaker_view
 from corotui.diagnosis.doctor.collect.failed_objects import STOPPED_DAEMONS, FindingSubject, subject_of
-from corotui.diagnosis.incidents.change_text import dated_change_text, group_text, simultaneous
 from corotui.diagnosis.incidents.model import LoggedChange
 from corotui.diagnosis.incidents.suspects import ObservedSymptom, changes_before
+from corotui.diagnosis.incidents.text.changes import dated_change_text, group_text, simultaneous
+from corotui.logs.errors.quotes import Gravity
+from corotui.logs.messages.scope import is_pacemaker_program
+from corotui.logs.references import references
 from corotui.monitor.pacemaker_checks.codes import MISPLACED, READ_ONLY, STANDBY_UNFIT, WRITES_BLOCKED
 from corotui.monitor.services.checks import CHECK_FAILED
 from corotui.monitor.services.probes import PROBE_FAILED
-from corotui.stack.logs.quotes import Gravity
-from corotui.stack.logs.references import references
-from corotui.stack.messages.scope import is_pacemaker_program
 from corotui.stack.pacemaker.agents import traits_of
 
 _MAX_QUOTE = 200

@@ -15,23 +15,16 @@ from corotui.diagnosis.doctor.assess.stored.for_incidents import failed_subjects
 from corotui.diagnosis.doctor.checks.instability import RECENTLY_LOST
 from corotui.diagnosis.doctor.collect.failed_objects import DAEMON_CODES
 from corotui.diagnosis.doctor.parts import COMING_AND_GOING, affected_nodes
-from corotui.diagnosis.incidents.change_text import error_text
-from corotui.diagnosis.incidents.downtime_text import downtime_text, overlaps_in_brief
 from corotui.diagnosis.incidents.duration import fault_extents
-from corotui.diagnosis.incidents.model import (
-    Confidence,
-    DowntimeEnding,
-    FenceOutcome,
-    Incident,
-    IncidentKind,
-    IncidentReport,
-    TriggerKind,
-)
+from corotui.diagnosis.incidents.model import Incident, IncidentKind, IncidentReport, TriggerKind
 from corotui.diagnosis.incidents.present import last_onset
-from corotui.diagnosis.incidents.text import cause_text, fencing_text, headline, short_cause, trigger_text
-from corotui.monitor.stability.model import MANY_FAILURES
-from corotui.monitor.stability.model import RECENT as LOSS_PERIOD
-from corotui.stack.logs.kinds import LogKind
+from corotui.diagnosis.incidents.text.changes import error_text
+from corotui.diagnosis.incidents.text.downtimes import downtime_text, overlaps_in_brief
+from corotui.diagnosis.incidents.text.incident import cause_text, fencing_text, headline, short_cause, trigger_text
+from corotui.logs.kinds import LogKind
+from corotui.past.ring.model import MANY_FAILURES
+from corotui.past.ring.model import RECENT as LOSS_PERIOD
+from corotui.past.statements import Confidence, DowntimeEnding, FenceOutcome
 
 INCIDENT: Final = "incident"
 """Finding code for an incident in the logs."""

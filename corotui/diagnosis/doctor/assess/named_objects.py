@@ -14,10 +14,10 @@ from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.collect.failed_objects import FindingSubject
 from corotui.diagnosis.doctor.collect.listeners import PACEMAKER_UNIT
+from corotui.logs.errors.last_errors import names_system_error
 from corotui.monitor.pacemaker_checks.corrections import parameter_step, remount_step
 from corotui.monitor.pacemaker_checks.failures import CLEAN_ENDS, named_paths, quotation
 from corotui.patterns import regex
-from corotui.stack.logs.last_errors import names_system_error
 
 _MAX_QUOTE = 120  # characters
 _IN_USE = regex(r"already in use|address in use|EADDRINUSE", re.IGNORECASE)  # the C libraries' words for the error

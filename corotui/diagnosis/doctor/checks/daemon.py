@@ -22,6 +22,10 @@ from corotui.diagnosis.doctor.checks.shared.traffic import STATS, exited_recentl
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, logged_at, summarise_conf_of
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.errors import UNRESPONSIVE_ADVICE
+from corotui.logs.errors.conditions import without_ended
+from corotui.logs.messages import start_reasons
+from corotui.logs.messages.explain import explain_line, find_message, last_line, matches_entry
+from corotui.logs.messages.start_reasons import Reason, match_reason
 from corotui.monitor.membership import is_member_for_others, sudo_refusal
 from corotui.monitor.model import ErrorReason
 from corotui.monitor.pacemaker_checks.codes import STOPPED as PACEMAKER_STOPPED
@@ -30,9 +34,6 @@ from corotui.setup.network.names import correct_names_remedy
 from corotui.setup.prerequisites.corosync import conf_diagnostics
 from corotui.setup.prerequisites.packages import reinstall_corosync, restore_library
 from corotui.ssh.remote_script import MISSING_SECTION
-from corotui.stack.logs.conditions import without_ended
-from corotui.stack.messages import explain_line, find_message, last_line, matches_entry, start_reasons
-from corotui.stack.messages.start_reasons import Reason, match_reason
 
 SLOW_NODE = "node-slow"
 """Finding code reported when commands on a node time out, whether or not they belong to corosync."""

@@ -15,9 +15,9 @@ from corotui.diagnosis.doctor.checks.shared.repetition import disturbed_by_node
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.diagnosis.doctor.collect.daemon_runs import DaemonEnd, StartedJob
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
+from corotui.logs.errors.failure_logs import DAEMON_TAGS, daemon_errors
 from corotui.monitor.pacemaker_checks.failures import quotation
-from corotui.monitor.stability.recurrence import GRACE, has_rhythm, is_overdue, overdue_in
-from corotui.stack.logs.failure_logs import DAEMON_TAGS, daemon_errors
+from corotui.past.ring.recurrence import GRACE, has_rhythm, is_overdue, overdue_in
 
 _NAMES = {"corosync": "corosync", "pacemaker": "Pacemaker"}
 _LONGEST_PAUSE = 1000.0  # seconds between two ends of a loop; a job may run every quarter of an hour

@@ -15,9 +15,9 @@ from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, pacemaker_view
 from corotui.diagnosis.doctor.collect.evidence import pacemaker_name
 from corotui.diagnosis.incidents.model import Incident, LoggedChange, LoggedChangeKind, TriggerKind
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent
 from corotui.monitor.pacemaker_checks.failures import quotation
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import LogEvent
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.status import PacemakerStatus
 from corotui.stack.pacemaker.values import is_true, parse_boolean

@@ -9,7 +9,8 @@ from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.checks.data import hold_fix
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, pacemaker_view
 from corotui.diagnosis.incidents.loops import LONGEST_ROUND
-from corotui.diagnosis.incidents.model import FenceOutcome, Fencing, Incident, IncidentKind
+from corotui.diagnosis.incidents.model import Incident, IncidentKind
+from corotui.past.statements import FenceOutcome, Fencing
 from corotui.stack.pacemaker.values import HOLD_PREFIX, resource_id
 
 FENCING_LOOP = "fencing-loop"

@@ -26,11 +26,11 @@ from corotui.diagnosis.doctor.collect.context import (
     summarise_conf_of,
 )
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
+from corotui.logs.messages.explain import last_line
 from corotui.monitor.commands import RELOAD
 from corotui.monitor.ready import find_need
 from corotui.monitor.running_conf import has_outdated_pings
 from corotui.patterns import regex
-from corotui.stack.messages import last_line
 
 NOT_APPLIED = "conf-not-applied"
 """Finding code reported when the cluster directory's corosync.conf differs from the file on the nodes."""

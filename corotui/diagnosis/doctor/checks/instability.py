@@ -12,14 +12,14 @@ from corotui.diagnosis.doctor.collect.context import DiagnosisContext, interface
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.parts import affected_nodes
 from corotui.monitor.health import flapping_now
-from corotui.monitor.stability.model import (
+from corotui.monitor.stability.text import describe_disturbance, describe_links
+from corotui.past.ring.model import (
     MANY_FAILURES,
     Disturbance,
     DisturbanceKind,
     FlappingLink,
     KnownCause,
 )
-from corotui.monitor.stability.text import describe_disturbance, describe_links
 
 RECENTLY_LOST = "lost-lately"
 """Finding code reported when a node failed recently and has rejoined."""

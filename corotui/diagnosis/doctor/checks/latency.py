@@ -11,7 +11,7 @@ from corotui.diagnosis.doctor.checks.shared.traffic import STATS, are_disconnect
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.monitor.links import link_outages
-from corotui.monitor.model import LinkEnds
+from corotui.past.ring.model import LinkEnds
 
 LATENCY_HIGH = "latency-high"
 _SUSPICIOUS_MS = 10.0

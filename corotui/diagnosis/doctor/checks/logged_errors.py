@@ -20,9 +20,9 @@ from corotui.diagnosis.doctor.checks.shared.logged_problems import (
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, logged_at
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.parts import affected_nodes
-from corotui.stack.logs.last_errors import message_of
-from corotui.stack.messages import Message
-from corotui.stack.messages.clues import MessageReading, understand
+from corotui.logs.errors.last_errors import message_of
+from corotui.logs.messages.clues import MessageReading, understand
+from corotui.logs.messages.dictionary import Message
 
 ONGOING = "errors-logged"
 RECENT = "errors-logged-recently"

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.monitor.pacemaker_checks.view import PacemakerView
-from corotui.monitor.stability.model import DisturbanceKind
+from corotui.past.ring.model import DisturbanceKind
 from corotui.stack.pacemaker.bootstrap import members_of
 from corotui.stack.pacemaker.resource import Resource
 

@@ -47,7 +47,7 @@ from corotui.diagnosis.doctor.collect.context import (
 )
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.collect.network_state import RouteResult
-from corotui.monitor.model import LinkEnds
+from corotui.past.ring.model import LinkEnds
 from corotui.patterns import regex
 from corotui.setup.prerequisites.filter_rules import read_rules
 from corotui.setup.prerequisites.firewalls import FirewallBlock, find_blocks

@@ -11,8 +11,8 @@ from corotui.diagnosis.doctor.checks.discarded_packets import KEY_NOT_LOADED, ke
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, link_port, logged_at
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.collect.loaded_files import READ_AT_START
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.recognize import lines_of_kind
+from corotui.logs.kinds import LogKind
+from corotui.logs.recognize import lines_of_kind
 
 _RELOADED = "config.reload_in_progress"
 """A cmap key that exists only after the first reload (exec/cfg.c)."""

@@ -11,14 +11,14 @@ from corotui.conf.document import running_nodes
 from corotui.diagnosis.doctor.checks.shared.remedies import WAIT_FOR_PACEMAKER, enable_pacemaker
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, logged_at
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence, pacemaker_name
+from corotui.logs.errors.failure_logs import is_shutdown_request, resource_errors, unit_kind
+from corotui.logs.errors.last_errors import message_of
+from corotui.logs.kinds import LogKind
+from corotui.logs.recognize import diagnostic_event, message_event
 from corotui.monitor.pacemaker_checks.codes import NOT_JOINED, STOPPED
 from corotui.monitor.pacemaker_checks.host import PacemakerHost
 from corotui.monitor.pacemaker_checks.nodes import stopped_sentence
 from corotui.patterns import regex
-from corotui.stack.logs.failure_logs import is_shutdown_request, resource_errors, unit_kind
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.last_errors import message_of
-from corotui.stack.logs.recognize import diagnostic_event, message_event
 from corotui.stack.pacemaker.status import Pacemaker, PacemakerStatus
 from corotui.stack.pacemaker.values import parse_seconds
 

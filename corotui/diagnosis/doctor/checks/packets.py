@@ -31,14 +31,15 @@ from corotui.diagnosis.doctor.checks.shared.traffic import (
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, addresses_of, interfaces_of_links, link_port
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.parts import affected_nodes
+from corotui.logs.errors.conditions import without_ended
+from corotui.logs.messages.explain import last_line
 from corotui.monitor.health import flapping_now
 from corotui.monitor.links import LINK_DOWN, LINK_MISSING, Outage, link_outages
-from corotui.monitor.model import LinkEnds, LinkView
+from corotui.monitor.model import LinkView
+from corotui.past.ring.model import LinkEnds
 from corotui.setup.network.causes import Cell, Region, explain
 from corotui.setup.network.probe_report import describe
 from corotui.setup.network.probing.observe import SizeTrial
-from corotui.stack.logs.conditions import without_ended
-from corotui.stack.messages import last_line
 
 _LOSS_RATIO = 0.2  # fraction of unanswered pings that counts as loss; fewer may just be delayed on a busy machine
 _MIN_LOST_PROBES = 4  # on a healthy link, up to 3 MTU probes can be in flight or lost in a restart

@@ -18,12 +18,13 @@ from corotui.diagnosis.doctor.checks.shared.remedies import start
 from corotui.diagnosis.doctor.checks.shared.standing import NodeStanding, standing_of
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, addresses_of, is_older
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence, resolved
+from corotui.logs.messages import start_reasons
+from corotui.logs.messages.explain import last_line
 from corotui.monitor.proxmox import pmxcfs
 from corotui.setup.network.names import Resolution
 from corotui.setup.prerequisites.bonds import bond_findings
 from corotui.setup.prerequisites.corosync import conf_diagnostics
 from corotui.stack.facts.pmxcfs import PmxcfsState
-from corotui.stack.messages import last_line, start_reasons
 from corotui.strings import with_period
 
 _RESTART = "systemctl reset-failed pve-cluster; systemctl restart pve-cluster"

@@ -11,13 +11,13 @@ from corotui.cluster.subject import Part, Subject
 from corotui.conf.host import parse_address
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, addresses_of, logged_at
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
+from corotui.logs.errors.last_errors import last_errors
+from corotui.logs.messages.explain import matches_entry
 from corotui.monitor.membership import DEVICE_NOT_VOTING
 from corotui.monitor.quorum_device.qdevice import NOT_CONNECTED, UNREACHABLE, VOTE_NOT_CAST, QdeviceReport, day
 from corotui.monitor.quorum_device.qnetd import DATABASE, QnetdClient, QnetdReport
 from corotui.setup.prerequisites.filter_rules import Packet, filter_packet
 from corotui.setup.prerequisites.firewalls import FRONT_ENDS
-from corotui.stack.logs.last_errors import last_errors
-from corotui.stack.messages import matches_entry
 
 NAME_CLASH = "qdevice-name-clash"
 """Finding code for another cluster that uses the same qnetd under the same name."""

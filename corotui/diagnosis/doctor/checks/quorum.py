@@ -38,17 +38,17 @@ from corotui.diagnosis.doctor.checks.shared.repetition import disturbed_by_node
 from corotui.diagnosis.doctor.checks.shared.traffic import exited_recently, is_accounted_for
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, logged_at
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
+from corotui.logs.errors.conditions import without_ended
+from corotui.logs.kinds import LogKind
+from corotui.logs.messages.explain import last_line, matches_entry
+from corotui.logs.recognize import lines_of_kind
 from corotui.monitor.forced_quorum import QUORUM_FORCED
 from corotui.monitor.membership import DEVICE_NOT_VOTING, MAJORITY_LOST, QUORUM_UNKNOWN, SURPLUS_MEMBER, VOTES_DIFFER
 from corotui.monitor.pacemaker_checks.nodes import partition_stop
 from corotui.monitor.proxmox import pmxcfs
 from corotui.monitor.quorum_device.qdevice import find_qdevice_faults
-from corotui.monitor.stability.model import MANY_FAILURES, DisturbanceKind
-from corotui.monitor.stability.recurrence import is_overdue, overdue_in
-from corotui.stack.logs.conditions import without_ended
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.recognize import lines_of_kind
-from corotui.stack.messages import last_line, matches_entry
+from corotui.past.ring.model import MANY_FAILURES, DisturbanceKind
+from corotui.past.ring.recurrence import is_overdue, overdue_in
 
 _RESTART_WINDOW = 60.0  # seconds
 _STOP_DURATION = 5.0  # seconds from the request to stop corosync until the node has left

@@ -39,8 +39,8 @@ from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.collect.injected_fault import InjectedFaultKind
 from corotui.diagnosis.doctor.parts import is_same_fault
+from corotui.logs.messages import start_reasons
 from corotui.monitor.membership import unchecked_findings
-from corotui.stack.messages import start_reasons
 
 ClusterCheck = Callable[[DiagnosisContext], Iterable[Finding]]
 NodeCheck = Callable[[DiagnosisContext, NodeEvidence], Iterable[Finding]]

@@ -22,6 +22,7 @@ from corotui.conf.summary import ConfSummary, summarize
 from corotui.conf.version import Version, version_or_none
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence, pacemaker_name, resolved
 from corotui.diagnosis.doctor.parts import OF_RESOURCES, affected_nodes
+from corotui.logs.formats import parse_line
 from corotui.monitor.acknowledgement import NOTHING_ACKNOWLEDGED, Acknowledgement
 from corotui.monitor.expected import expected_ring
 from corotui.monitor.membership import merge_views
@@ -29,11 +30,11 @@ from corotui.monitor.model import LoggedLine, Ring, RingEvent
 from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.monitor.running_conf import has_complete_cmap
 from corotui.monitor.stability.assessment import stability_of
-from corotui.monitor.stability.model import RingPast
-from corotui.monitor.stability.ring_log import NodeLog, journal_log
+from corotui.monitor.stability.ring_log import journal_log
+from corotui.past.ring.model import RingPast
+from corotui.past.ring.node_log import NodeLog
 from corotui.setup.source.oldest_release import release_for
 from corotui.stack.facts.model import File, Interface, IpAddress
-from corotui.stack.logs.formats import parse_line
 from corotui.stack.pacemaker.scheduler_output import SchedulerOutput
 from corotui.stack.replication.stored import StoredData, UnreadData
 

@@ -7,12 +7,12 @@ from corotui.classes import dataclass
 from corotui.cluster.phrasing import excerpt
 from corotui.cluster.redaction import redact
 from corotui.cluster.text import lines_of
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent
+from corotui.logs.own_changes import change_in_progress, is_own_stop
+from corotui.logs.recognize import message_event
 from corotui.patterns import regex
 from corotui.ssh.remote_script import MISSING_SECTION, OutputSection
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import LogEvent
-from corotui.stack.logs.own_changes import change_in_progress, is_own_stop
-from corotui.stack.logs.recognize import message_event
 
 RUNS_SECTION = r"""
 # unit_lines MATCH...: print "TIME UNIT MESSAGE" for each entry. Before version 251, systemd's messages lack the unit.

@@ -21,7 +21,7 @@ from corotui.monitor.pacemaker_checks.host import PacemakerHost
 from corotui.monitor.quorum_device.qdevice import QdeviceReport
 from corotui.monitor.quorum_device.qnetd import QnetdReport
 from corotui.monitor.services.check_result import ServiceCheckResult
-from corotui.monitor.stability.ring_log import NodeLog
+from corotui.past.ring.node_log import NodeLog
 from corotui.stack.facts.daemons import DaemonProcess, Service
 from corotui.stack.facts.model import IpAddress, NodeFacts
 from corotui.stack.pacemaker.cib import Cib

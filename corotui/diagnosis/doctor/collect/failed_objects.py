@@ -12,6 +12,12 @@ from corotui.cluster.finding import PACKET_LOSS, UNEXPLAINED, Finding, Severity
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, interfaces_of_links, link_port
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence, pacemaker_name
 from corotui.diagnosis.doctor.parts import affected_nodes
+from corotui.logs.errors.failure_logs import daemon_errors
+from corotui.logs.errors.quotes import Quote
+from corotui.logs.kinds import LogKind
+from corotui.logs.messages import start_reasons
+from corotui.logs.recognize import lines_of_kind
+from corotui.logs.references import references
 from corotui.monitor.links import LINK_DOWN
 from corotui.monitor.pacemaker_checks.codes import MISPLACED, NOT_JOINED, READ_ONLY, STOPPED
 from corotui.monitor.pacemaker_checks.failures import blocking_unit, logged_quotes, stated_reason
@@ -19,12 +25,6 @@ from corotui.monitor.pacemaker_checks.loops import loop_of
 from corotui.monitor.pacemaker_checks.obstacles import DELIBERATE, start_obstacles
 from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.monitor.proxmox import pmxcfs
-from corotui.stack.logs.failure_logs import daemon_errors
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.quotes import Quote
-from corotui.stack.logs.recognize import lines_of_kind
-from corotui.stack.logs.references import references
-from corotui.stack.messages import start_reasons
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.commands import retry_step
 from corotui.stack.pacemaker.resource import Resource

@@ -27,13 +27,16 @@ from corotui.diagnosis.doctor.collect.listeners import LISTENERS_SECTION, parse_
 from corotui.diagnosis.doctor.collect.loaded_files import LOADED_SECTION, parse_loaded_files
 from corotui.diagnosis.doctor.collect.network_state import NETWORK_SECTIONS, outgoing_interfaces, parse_network_state
 from corotui.errors import CorotuiError, HostKeyError, NodeUnreachableError
+from corotui.logs.messages.explain import matches_entry
+from corotui.logs.messages.start_reasons import causal_lines
 from corotui.monitor.expected import names_from_conf
 from corotui.monitor.node_report import KnetCounters, NodeReport, counter, knet_counters, make_view
 from corotui.monitor.query import fetch_report, named_views, unreachable_view
 from corotui.monitor.quorum_device.qdevice import QDEVICE_SECTIONS, QDEVICE_TOPICS
 from corotui.monitor.quorum_device.qdevice import parse_report as parse_qdevice
-from corotui.monitor.stability.model import RECENT
-from corotui.monitor.stability.ring_log import READ_RECENT, RING_LOG_FUNCTION, NodeLog, parse_ring_log
+from corotui.monitor.stability.ring_log import READ_RECENT, RING_LOG_FUNCTION, parse_ring_log
+from corotui.past.ring.model import RECENT
+from corotui.past.ring.node_log import NodeLog
 from corotui.patterns import regex
 from corotui.setup.network.probing.observe import SizeTrial, try_full_size
 from corotui.ssh.connections import wait_until_done_or_late
@@ -52,8 +55,6 @@ from corotui.ssh.remote_script import (
 from corotui.ssh.shell import Shell
 from corotui.stack.facts.gather import facts_script, gather_facts
 from corotui.stack.facts.model import NodeFacts
-from corotui.stack.messages import matches_entry
-from corotui.stack.messages.start_reasons import causal_lines
 
 Sleep = Callable[[float], Awaitable[object]]
 """A function that waits for a number of seconds, like asyncio.sleep."""

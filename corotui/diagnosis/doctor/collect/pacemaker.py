@@ -15,13 +15,16 @@ from corotui.diagnosis.doctor.collect.colocations import writable_directories
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence, pacemaker_name
 from corotui.diagnosis.doctor.collect.scheduler import analyze
-from corotui.diagnosis.resets.values import parse_assignments
 from corotui.errors import CorotuiError
+from corotui.logs.errors.failure_logs import may_explain
+from corotui.logs.kinds import LogKind
+from corotui.logs.recognize import lines_of_kind
 from corotui.monitor.pacemaker_checks.attempts import MONITOR, last_attempts
 from corotui.monitor.pacemaker_checks.host import LoggedResult, PacemakerHost, RequiredUnit
 from corotui.monitor.pacemaker_checks.unwatched import can_check, is_unwatched
 from corotui.monitor.query import PacemakerQueries, query_pacemaker_and_cib
 from corotui.patterns import regex
+from corotui.resets.values import parse_assignments
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import (
     JOURNAL_RESPONDS,
@@ -32,9 +35,6 @@ from corotui.ssh.remote_script import (
     text_seen,
 )
 from corotui.ssh.shell import Shell
-from corotui.stack.logs.failure_logs import may_explain
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.recognize import lines_of_kind
 from corotui.stack.pacemaker.agents import traits_of
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.cib_xml import CibCopy

@@ -13,9 +13,9 @@ from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.collect.failed_objects import FindingSubject
 from corotui.diagnosis.doctor.collect.gather import log_lines
 from corotui.errors import CommandTimeoutError
+from corotui.logs.errors.failure_logs import DAEMON_TAGS
 from corotui.ssh.fanout import NodeResults, Shells, on_nodes
 from corotui.ssh.remote_script import JOURNAL_RESPONDS, MISSING_SECTION, FramedScript, OutputSection, read_script
-from corotui.stack.logs.failure_logs import DAEMON_TAGS
 
 SCRIPT = FramedScript(
     JOURNAL_RESPONDS + read_script("corotui.diagnosis.doctor.collect", "survey.sh"),

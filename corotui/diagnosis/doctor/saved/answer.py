@@ -10,10 +10,10 @@ from corotui.diagnosis.doctor.saved.case import SavedCase
 from corotui.diagnosis.doctor.saved.checks import CheckedInput, shows_same_state
 from corotui.diagnosis.doctor.saved.missing_input import collection_step, unread_outputs
 from corotui.diagnosis.doctor.saved.results import PartResults
-from corotui.stack.logs.gap_text import gap_text
-from corotui.stack.logs.material import Material
-from corotui.stack.logs.parts import PartKind
-from corotui.stack.logs.unread_lines import LineKind, UnreadLines
+from corotui.logs.errors.unread_lines import LineKind, UnreadLines
+from corotui.logs.files.material import Material
+from corotui.logs.gap_text import gap_text
+from corotui.logs.pasted.parts import PartKind
 
 _MAX_SKIPPED = 5
 _MAX_QUOTED = 3  # lines

@@ -16,14 +16,14 @@ from corotui.diagnosis.doctor.assess.grouping import group_by_cause
 from corotui.diagnosis.doctor.collect.context import choose_reference, differences
 from corotui.diagnosis.doctor.saved.archives import ArchivedNode
 from corotui.diagnosis.doctor.saved.error_findings import STILL_APPLIES
+from corotui.logs.errors.summary import LoggedMessage, summarize_log
+from corotui.logs.messages.explain import explain_line
 from corotui.monitor.expected import ExpectedRing, names_from_conf
 from corotui.monitor.links import LINK_DOWN
 from corotui.monitor.membership import merge_views
 from corotui.monitor.node_report import parse_report
 from corotui.monitor.query import named_views
 from corotui.setup.prerequisites.corosync import conf_diagnostics
-from corotui.stack.logs.summary import LoggedMessage, summarize_log
-from corotui.stack.messages import explain_line
 
 _CLUSTER_CODES = ("daemon-stopped", "majority-lost", LINK_DOWN)
 """Codes of cluster findings that are valid even if the archive does not include all nodes."""

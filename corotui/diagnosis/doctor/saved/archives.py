@@ -18,14 +18,14 @@ from corotui.cluster.text import one_line
 from corotui.conf.constants import MAX_NODES
 from corotui.diagnosis.doctor.saved.status.reader import SavedStatus, read_status
 from corotui.errors import FileError
+from corotui.logs.files.unpack import DAMAGE, ArchivePlace, FileWalk, OpenFile, UnreadableFile, describe_damage
+from corotui.logs.kinds import LogKind
+from corotui.logs.limits import InputLimitError
+from corotui.logs.parser import phrases_of
+from corotui.logs.pasted.parts import PartKind, split_parts
+from corotui.logs.text_input import as_utf8, read_chunks, text_blocks
 from corotui.patterns import regex
 from corotui.ssh.remote_script import OutputSection
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.limits import InputLimitError
-from corotui.stack.logs.parser import phrases_of
-from corotui.stack.logs.parts import PartKind, split_parts
-from corotui.stack.logs.text_input import as_utf8, read_chunks, text_blocks
-from corotui.stack.logs.unpack import DAMAGE, ArchivePlace, FileWalk, OpenFile, UnreadableFile, describe_damage
 
 _MAX_FILE = 4 << 20
 """Maximum bytes read from an archived file other than a log.

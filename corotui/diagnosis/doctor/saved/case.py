@@ -6,8 +6,8 @@ from corotui.classes import dataclass
 from corotui.diagnosis.doctor.saved.archives import ArchivedNode
 from corotui.diagnosis.doctor.saved.cib import SavedCib
 from corotui.errors import CorotuiError
-from corotui.stack.logs.files import LogFiles
-from corotui.stack.logs.material import Material
+from corotui.logs.files.log_files import LogFiles
+from corotui.logs.files.material import Material
 
 
 @dataclass(frozen=True, slots=True)

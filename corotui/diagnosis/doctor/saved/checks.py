@@ -21,10 +21,10 @@ from corotui.diagnosis.doctor.saved.subjects import about_entry
 from corotui.diagnosis.doctor.saved.text_parts import check_parts
 from corotui.diagnosis.incidents.model import Incident
 from corotui.errors import CorotuiError, FileError
+from corotui.logs.errors.summary import LogSummary, summarize_log
+from corotui.logs.messages.explain import find_message
 from corotui.monitor.pacemaker_checks.codes import STANDBY_UNFIT
 from corotui.monitor.pacemaker_checks.nodes import remembered_node
-from corotui.stack.logs.summary import LogSummary, summarize_log
-from corotui.stack.messages import find_message
 from corotui.stack.pacemaker.surplus_nodes import surplus_members
 
 

@@ -15,9 +15,8 @@ from corotui.diagnosis.doctor.saved.error_findings import LOGGED_ERROR, STILL_AP
 from corotui.diagnosis.doctor.saved.error_selection import PART_OF_LOSS, ErrorSelection
 from corotui.diagnosis.doctor.saved.results import LOSS_LEAD, IncidentResults, LoggedFailure, PartResults
 from corotui.diagnosis.doctor.saved.subjects import about_entry
-from corotui.patterns import regex
-from corotui.stack.logs.error_lines import ErrorLine
-from corotui.stack.logs.error_ranking import (
+from corotui.logs.errors.error_lines import ErrorLine
+from corotui.logs.errors.error_ranking import (
     LoggedError,
     best_first,
     read_errors,
@@ -25,10 +24,11 @@ from corotui.stack.logs.error_ranking import (
     time_of_line,
     with_cause_before_effect,
 )
-from corotui.stack.logs.formats import split_message
-from corotui.stack.logs.material import Material
-from corotui.stack.logs.summary import LogSummary
-from corotui.stack.messages import explain
+from corotui.logs.errors.summary import LogSummary
+from corotui.logs.files.material import Material
+from corotui.logs.formats import split_message
+from corotui.logs.messages.explain import explain
+from corotui.patterns import regex
 
 _PART_OF_STOP = (
     *("quorum-lost", "pacemaker-quorum-lost", "pve-no-quorum", "fencing-needs-quorum", "link-down", "no-active-links"),

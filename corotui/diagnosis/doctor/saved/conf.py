@@ -19,7 +19,7 @@ from corotui.conf.lint.context import Environment
 from corotui.conf.version import Version
 from corotui.diagnosis.doctor.saved.node_facts import SavedFacts
 from corotui.diagnosis.doctor.saved.subjects import NEED_COROSYNC, on_host
-from corotui.stack.logs.parts import TextPart, is_elided
+from corotui.logs.pasted.parts import TextPart, is_elided
 
 _RELEASES: tuple[Version, ...] = (DEFAULT_RELEASE, Version(2, 4, 5), Version(1, 4, 7))
 _SELF_CONTAINED = (

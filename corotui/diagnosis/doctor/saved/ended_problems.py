@@ -13,11 +13,11 @@ from corotui.cluster.phrasing import format_count
 from corotui.cluster.short_names import comparable_name
 from corotui.conf.document import conf_nodes, parse
 from corotui.diagnosis.doctor.saved.archives import ArchivedNode
+from corotui.logs.errors.conditions import COROSYNC_UNIT, QDEVICE_UNIT, LoggedCondition, follow_lines, is_ended_by
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent, LogLine
 from corotui.monitor.tools import QuorumStatus, parse_links, parse_quorum
 from corotui.ssh.remote_script import text_seen
-from corotui.stack.logs.conditions import COROSYNC_UNIT, QDEVICE_UNIT, LoggedCondition, follow_lines, is_ended_by
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import LogEvent, LogLine
 
 _MAX_LISTED = 10
 _NO_LINE = LogLine(0.0, "", "", "")

@@ -6,10 +6,10 @@ from typing import Final
 from corotui.cluster.basis import REPORTED, second_hand
 from corotui.cluster.commands import command
 from corotui.cluster.finding import PROBLEMS_ENDED, Evidence, Finding, Remedy, Severity
-from corotui.stack.logs.error_ranking import LoggedError
-from corotui.stack.logs.error_rating import Author
-from corotui.stack.messages.clues import MessageReading
-from corotui.stack.messages.dictionary import Message
+from corotui.logs.errors.error_ranking import LoggedError
+from corotui.logs.errors.error_rating import Author
+from corotui.logs.messages.clues import MessageReading
+from corotui.logs.messages.dictionary import Message
 
 LOGGED_ERROR: Final = "logged-error"
 """Finding code for an error that is quoted without an explanation."""

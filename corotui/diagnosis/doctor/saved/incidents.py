@@ -14,19 +14,19 @@ from corotui.diagnosis.doctor.assess.stored.for_incidents import with_kept_cause
 from corotui.diagnosis.doctor.saved.recoveries import recovered_resources
 from corotui.diagnosis.doctor.saved.results import LOSS_LEAD, IncidentResults, LoggedFailure
 from corotui.diagnosis.doctor.saved.subjects import node_subject, unit_subject
-from corotui.diagnosis.incidents.advice_text import prevention_text
 from corotui.diagnosis.incidents.analysis import analyse_index
 from corotui.diagnosis.incidents.background import RESOURCE_TRIGGERS, failed_daemon
 from corotui.diagnosis.incidents.file_errors import with_errors_in_files
-from corotui.diagnosis.incidents.index import EventIndex
-from corotui.diagnosis.incidents.listing import by_severity, counts_text, list_incidents
 from corotui.diagnosis.incidents.model import Incident, IncidentKind, IncidentReport, TriggerKind
-from corotui.diagnosis.incidents.presentation import link_sentences
 from corotui.diagnosis.incidents.selection import Question, select
 from corotui.diagnosis.incidents.severity import unfenced_targets
-from corotui.stack.logs.error_lines import ErrorCollector
-from corotui.stack.logs.error_ranking import yearless_time
-from corotui.stack.logs.files import LogFiles
+from corotui.diagnosis.incidents.text.advice import prevention_text
+from corotui.diagnosis.incidents.text.listing import by_severity, counts_text, list_incidents
+from corotui.diagnosis.incidents.text.presentation import link_sentences
+from corotui.logs.errors.error_lines import ErrorCollector
+from corotui.logs.errors.error_ranking import yearless_time
+from corotui.logs.files.log_files import LogFiles
+from corotui.past.index import EventIndex
 
 _VAGUE_TRIGGERS = (TriggerKind.UNKNOWN, TriggerKind.UNREACHABLE, TriggerKind.VOTES_LOST, TriggerKind.QDEVICE_LOST)
 _KINDS_WITH_ERROR = (IncidentKind.RESOURCE_FAILED, IncidentKind.DAEMON_FAILED, IncidentKind.FENCING_FAILED)

@@ -4,8 +4,8 @@ from corotui.cluster.limits import bounded_conf
 from corotui.cluster.phrasing import format_list
 from corotui.conf.document import parse
 from corotui.conf.proxmox import looks_like_proxmox
-from corotui.stack.logs.material import Material
-from corotui.stack.logs.parts import PartKind
+from corotui.logs.files.material import Material
+from corotui.logs.pasted.parts import PartKind
 
 _LOGS = "journalctl -o short-iso-precise --since -1d > $(hostname).log"
 _QUORUM = "corosync-quorumtool -s > status.txt"

@@ -11,8 +11,8 @@ from corotui.conf.document import Document, conf_nodes
 from corotui.conf.host import Address, parse_address
 from corotui.conf.lint.context import Environment
 from corotui.diagnosis.doctor.saved.subjects import NEED_COROSYNC, node_subject, on_host
+from corotui.logs.pasted.parts import PartKind, TextPart
 from corotui.patterns import regex
-from corotui.stack.logs.parts import PartKind, TextPart
 
 _INET = regex(r"\binet6? (?:addr: ?)?([^\s/%]+)")
 _BRIEF = regex(r"(?m)^\s*\S+\s+(?:UP|DOWN|UNKNOWN|LOWERLAYERDOWN)\b(.*)")

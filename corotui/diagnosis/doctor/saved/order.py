@@ -7,7 +7,7 @@ from corotui.cluster.finding import Finding, Severity, has_better_fix
 from corotui.cluster.subject import Part, Role, Subject
 from corotui.diagnosis.doctor.assess.assessment import assess_findings
 from corotui.diagnosis.doctor.saved.subjects import with_short_names
-from corotui.stack.messages import find_message
+from corotui.logs.messages.explain import find_message
 
 _ROLE_ORDER = (Role.PROBLEM, Role.PAST, Role.EFFECT, Role.RISK)
 """People save logs because of an incident, so it matters more than a risk."""

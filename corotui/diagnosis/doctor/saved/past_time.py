@@ -14,14 +14,14 @@ from corotui.diagnosis.doctor.saved.archive_findings import logged_finding
 from corotui.diagnosis.incidents.cluster_events import fenced_departures
 from corotui.diagnosis.incidents.model import Incident
 from corotui.diagnosis.incidents.selection import nearest
+from corotui.logs.errors.summary import LoggedMessage, summarize_log
+from corotui.logs.messages.explain import explain_line
 from corotui.monitor.events.from_logs import LoggedEvents
 from corotui.monitor.events.kinds import FROM_LOGS, EventKind, EventSource
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history.replay import replay
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import NodeView, RingEvent
-from corotui.stack.logs.summary import LoggedMessage, summarize_log
-from corotui.stack.messages import explain_line
 
 SECONDS_BEFORE = 300.0
 """Length in seconds of the period that is examined before the time of a past incident."""

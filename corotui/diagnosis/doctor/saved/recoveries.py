@@ -1,9 +1,9 @@
 """Find the resources whose failures are over, so that they need no cleanup. Pure."""
 
 from corotui.cluster.phrasing import format_datetime
-from corotui.diagnosis.incidents.index import EventIndex
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.model import LogEvent
+from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent
+from corotui.past.index import EventIndex
 
 _KINDS = (
     *(LogKind.OPERATION_RESULT, LogKind.OPERATION_FAILED, LogKind.AGENT_ERROR),

@@ -8,8 +8,8 @@ from corotui.classes import dataclass
 from corotui.cluster.finding import Finding
 from corotui.cluster.subject import Part, Subject
 from corotui.diagnosis.doctor.assess.assessment import explains
-from corotui.stack.logs.parts import TextPart
-from corotui.stack.messages.dictionary import ExplainedMessage
+from corotui.logs.messages.dictionary import ExplainedMessage
+from corotui.logs.pasted.parts import TextPart
 lazy from corotui.diagnosis.doctor.saved.status.reader import SavedStatus
 lazy from corotui.diagnosis.incidents.model import Incident
 

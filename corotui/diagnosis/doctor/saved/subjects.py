@@ -13,10 +13,10 @@ from corotui.cluster.finding_codes import part_of
 from corotui.cluster.short_names import comparable_name
 from corotui.cluster.subject import Part, Subject, subjects_on
 from corotui.diagnosis.doctor.parts import affected_nodes
-from corotui.stack.logs.error_ranking import LoggedError
-from corotui.stack.logs.error_rating import Author, is_symptom
-from corotui.stack.logs.failure_logs import DAEMON_TAGS
-from corotui.stack.messages.dictionary import Message
+from corotui.logs.errors.error_ranking import LoggedError
+from corotui.logs.errors.error_rating import Author, is_symptom
+from corotui.logs.errors.failure_logs import DAEMON_TAGS
+from corotui.logs.messages.dictionary import Message
 
 SOME_NODE: Final = "?"
 STOPPED_RESOURCES: Final = Subject(Part.RESOURCE, "?")

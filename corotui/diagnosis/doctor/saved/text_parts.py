@@ -30,12 +30,12 @@ from corotui.diagnosis.doctor.saved.status.findings import status_findings
 from corotui.diagnosis.doctor.saved.status.proxmox_ha import DAEMON_SILENT, read_ha_status
 from corotui.diagnosis.doctor.saved.status.reader import SavedStatus, read_status
 from corotui.diagnosis.doctor.saved.status.units import read_unit, unit_findings
+from corotui.logs.messages.dictionary import ExplainedMessage
+from corotui.logs.pasted.parts import PartKind, TextPart
 from corotui.monitor.pacemaker_checks.nodes import failures_of, remembered_node
 from corotui.monitor.tools import parse_quorum
 from corotui.patterns import regex
 from corotui.ssh.remote_script import text_seen
-from corotui.stack.logs.parts import PartKind, TextPart
-from corotui.stack.messages.dictionary import ExplainedMessage
 from corotui.stack.pacemaker.surplus_nodes import surplus_members
 
 _LEFT_CONSTRAINT = regex(r"\bcli-(?:ban|prefer)-[\w.-]{1,200}?(?=-rule|[^\w.-])")

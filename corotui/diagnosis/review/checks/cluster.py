@@ -12,7 +12,7 @@ from corotui.diagnosis.review.evidence import ReviewEvidence
 from corotui.diagnosis.review.fencing import detection_seconds
 from corotui.monitor.forced_quorum import QUORUM_FORCED
 from corotui.monitor.membership import unchecked_findings
-from corotui.monitor.stability.model import DisturbanceCause, DisturbanceKind
+from corotui.past.ring.model import DisturbanceCause, DisturbanceKind
 from corotui.setup.network.shared_interfaces import shared_interface_findings
 from corotui.stack.pacemaker.services import ServiceState
 

@@ -11,8 +11,8 @@ from corotui.cluster.text import parse_int
 from corotui.diagnosis.review.checks.sbd import sbd_findings
 from corotui.diagnosis.review.evidence import ReviewEvidence
 from corotui.diagnosis.review.fencing import detection_seconds
-from corotui.monitor.stability.model import Disturbance, DisturbanceCause, DisturbanceKind
 from corotui.monitor.stability.text import describe_disturbance, format_timer
+from corotui.past.ring.model import Disturbance, DisturbanceCause, DisturbanceKind
 
 _LONGEST_TOKEN = 30.0
 """Seconds. No vendor's guide goes beyond Azure's value, so a longer interruption needs another cure."""

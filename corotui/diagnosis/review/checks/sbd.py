@@ -9,12 +9,12 @@ from math import ceil
 from corotui.cluster.basis import REPORTED, SEEN
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_list
-from corotui.diagnosis.resets.model import StackQuery
-from corotui.diagnosis.resets.risks import find_risks
-from corotui.diagnosis.resets.sbd import Sbd
 from corotui.diagnosis.review.checks.pacemaker import set_property
 from corotui.diagnosis.review.evidence import ReviewEvidence
 from corotui.diagnosis.review.fencing import detection_seconds
+from corotui.resets.model import StackQuery
+from corotui.resets.risks import find_risks
+from corotui.resets.sbd import Sbd
 from corotui.stack.pacemaker.cib import Cib
 
 _MARGIN = 1.2

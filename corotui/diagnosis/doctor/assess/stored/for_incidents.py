@@ -33,7 +33,6 @@ from corotui.diagnosis.incidents.duration import fault_extents
 from corotui.diagnosis.incidents.fix_notes import noted_causes
 from corotui.diagnosis.incidents.model import (
     CLOCK_ERROR,
-    FenceOutcome,
     Incident,
     IncidentReport,
     KeptCause,
@@ -42,7 +41,8 @@ from corotui.diagnosis.incidents.model import (
     TriggerKind,
     UnknownKind,
 )
-from corotui.stack.logs.kinds import LogKind
+from corotui.logs.kinds import LogKind
+from corotui.past.statements import FenceOutcome
 lazy from corotui.monitor.model import RingEvent
 
 _AT_THE_TIME = 600.0  # seconds; after a longer time without a diagnosis, the cause may have changed

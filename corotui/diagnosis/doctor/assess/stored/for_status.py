@@ -12,7 +12,7 @@ from corotui.diagnosis.doctor.assess.stored.selection import final_diagnoses, ob
 from corotui.diagnosis.doctor.guidance import explains_more
 from corotui.diagnosis.doctor.parts import recorded_finding
 from corotui.monitor.model import Ring, RingEvent
-from corotui.monitor.stability.lasting import has_lasted
+from corotui.past.ring.lasting import has_lasted
 
 _NO_QUORUM = Finding(Severity.ERROR, "", "", about=(Subject(Part.QUORUM),), basis=SEEN)
 

@@ -9,7 +9,7 @@ from corotui.diagnosis.doctor.checks.shared.logged_problems import LoggedProblem
 from corotui.diagnosis.doctor.checks.shared.traffic import link_numbers
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, addresses_of
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
-from corotui.monitor.stability.model import USUAL_TIMEOUT, DisturbanceKind
+from corotui.past.ring.model import USUAL_TIMEOUT, DisturbanceKind
 from corotui.stack.facts.model import IpAddress
 
 _UNKNOWN_ONSET = 120.0  # seconds

@@ -5,14 +5,14 @@ from collections.abc import Iterator, Sequence
 from corotui.classes import dataclass
 from corotui.diagnosis.doctor.collect.context import logged_at
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
+from corotui.logs.errors.conditions import without_ended
+from corotui.logs.errors.error_rating import rate
+from corotui.logs.errors.quotes import Gravity
+from corotui.logs.formats import parse_line
+from corotui.logs.messages.dictionary import ExplainedMessage, Message
+from corotui.logs.messages.scope import explain_logged
 from corotui.memory import line_cache
 from corotui.patterns import regex
-from corotui.stack.logs.conditions import without_ended
-from corotui.stack.logs.error_rating import rate
-from corotui.stack.logs.formats import parse_line
-from corotui.stack.logs.quotes import Gravity
-from corotui.stack.messages import ExplainedMessage, Message
-from corotui.stack.messages.scope import explain_logged
 
 COROSYNC = "corosync"
 QDEVICE = "corosync-qdevice"

@@ -9,10 +9,10 @@ from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject, subjects_on
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, logged_at
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
-from corotui.monitor.model import LinkEnds
+from corotui.logs.kinds import LogKind
+from corotui.logs.recognize import lines_of_kind
+from corotui.past.ring.model import LinkEnds
 from corotui.stack.facts.model import IpAddress
-from corotui.stack.logs.kinds import LogKind
-from corotui.stack.logs.recognize import lines_of_kind
 
 STATS = "stats.knet"
 """The source label that is shown for evidence from knet's statistics."""

@@ -8,10 +8,10 @@ from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
 from corotui.cluster.phrasing import format_count, format_list
+from corotui.logs.messages.dictionary import ExplainedMessage
+from corotui.logs.messages.explain import message_for
 from corotui.monitor.tools import QuorumStatus, parse_links, parse_quorum
 from corotui.patterns import regex
-from corotui.stack.messages.dictionary import ExplainedMessage
-from corotui.stack.messages.explain import message_for
 
 
 def conclusion(key: str, sentence: str) -> ExplainedMessage:

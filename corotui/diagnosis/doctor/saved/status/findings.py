@@ -15,12 +15,12 @@ from corotui.cluster.subject import Part, Subject, subjects_on
 from corotui.diagnosis.doctor.saved.error_findings import retry_remedy
 from corotui.diagnosis.doctor.saved.status.reader import SavedStatus
 from corotui.diagnosis.doctor.saved.subjects import SOME_NODE, STOPPED_RESOURCES
+from corotui.logs.messages.clues import understand
 from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.pacemaker_checks.codes import INSTANCE_MISSING, STANDBY_UNFIT
 from corotui.monitor.pacemaker_checks.failures import quotation
 from corotui.monitor.pacemaker_checks.findings import PacemakerChecks
 from corotui.monitor.pacemaker_checks.nodes import failure_evidence, failures_of
-from corotui.stack.messages.clues import understand
 from corotui.stack.pacemaker.agent_results import usual_cause
 from corotui.stack.pacemaker.services import ServiceState
 from corotui.stack.pacemaker.status import Failure, Pacemaker, PacemakerStatus

@@ -11,8 +11,8 @@ from corotui.cluster.commands import command
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.subject import Part, Role, Subject
 from corotui.diagnosis.doctor.saved.subjects import node_subject
+from corotui.logs.pasted.parts import TextPart
 from corotui.patterns import regex
-from corotui.stack.logs.parts import TextPart
 
 DAEMON_SILENT: Final = "ha-daemon-silent"
 _DAEMON = regex(r"(master|lrm) ([\w.-]+) \(([^,()]+)")

@@ -8,7 +8,7 @@ from xml.etree import ElementTree as ET
 from corotui.classes import dataclass
 from corotui.cluster.text import parse_int
 from corotui.diagnosis.doctor.saved.status.text_to_xml import NOTICE, UNREAD, section_of, status_as_xml
-from corotui.stack.logs.parts import PartKind, TextPart
+from corotui.logs.pasted.parts import PartKind, TextPart
 from corotui.stack.pacemaker.resource import Resource
 from corotui.stack.pacemaker.status import Failure, Pacemaker
 from corotui.stack.pacemaker.status_resources import parse_time

@@ -8,9 +8,9 @@ from corotui.cluster.commands import command
 from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.subject import Part, Role
 from corotui.diagnosis.doctor.saved.subjects import NEED_COROSYNC, on_host, unit_subject
+from corotui.logs.messages.scope import names_stack_unit
+from corotui.logs.pasted.parts import PartKind, TextPart
 from corotui.patterns import regex
-from corotui.stack.logs.parts import PartKind, TextPart
-from corotui.stack.messages.scope import names_stack_unit
 
 _STATUS = regex(r"(?s)([\w@.-]+\.service).*?Loaded: (\S+)([^\n]*).*?Active: (\w+)(?: \(([\w-]+))?")
 _UNIT_NAME = regex(r"[\w@.-]+\.service")

@@ -1,0 +1,1 @@
+"""Reads the logs for incidents on the nodes."""

@@ -1,0 +1,1 @@
+"""The sentences about incidents. Findings and all views use them."""

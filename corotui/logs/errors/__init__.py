@@ -1,0 +1,1 @@
+"""Which logged error explains a failure, and whether a logged problem has ended."""

@@ -1,0 +1,1 @@
+"""Reads saved logs: files, directories, archives and reports."""

@@ -1,0 +1,1 @@
+"""What has happened, derived from log events. It names no cause, and reads nothing."""

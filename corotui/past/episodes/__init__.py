@@ -1,0 +1,1 @@
+"""Divides the events into episodes, each with its losses, fencings and boots."""

@@ -1,0 +1,1 @@
+"""The intervals and disturbances of the ring, from corosync's lines."""

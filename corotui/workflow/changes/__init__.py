@@ -1,0 +1,1 @@
+"""Plans and runs the changes of a running cluster."""

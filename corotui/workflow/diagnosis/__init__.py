@@ -1,0 +1,1 @@
+"""Examines a cluster and its past. It changes nothing on the nodes."""
