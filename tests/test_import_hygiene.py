@@ -19,7 +19,7 @@ COMMON = (
     "cli",
     "cluster",
     "conf",
-    "console.render",
+    "views",
     "directory.files",
     "error_lines",
     "errors",

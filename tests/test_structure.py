@@ -2,6 +2,7 @@
 
 import ast
 import re
+from collections import Counter
 from pathlib import Path
 
 from tests.support.code_structure import CHECKOUT, SOURCE, cycles, imports, repeated_classes
@@ -60,6 +61,21 @@ def test_only_the_engine_locks_nodes_and_begins_runs() -> None:
     assert files_with(r"with lock_nodes\(|journal\.(begin|resume|take_over)\(") == expected
 
 
+def test_only_one_file_runs_journalctl() -> None:
+    """Other files only show such a command to the operator, in quotes or as a list of words."""
+    call = re.compile(r"^(?!\s*#)[^`\"\n]*\bjournalctl (-|\$)", re.MULTILINE)
+    package = CHECKOUT / "corotui"
+    paths = [path for path in (*package.rglob("*.py"), *package.rglob("*.sh")) if call.search(path.read_text())]
+    assert paths == [package / "logs/functions/journal.sh"]
+
+
+def test_no_folder_has_too_many_modules() -> None:
+    """The Pacemaker model is one subject, and its modules are named after Pacemaker's own terms."""
+    package = CHECKOUT / "corotui"
+    sizes = Counter(str(path.parent.relative_to(package)) for path in package.rglob("*.py"))
+    assert {folder for folder, size in sizes.items() if size > 40} == {"stack/pacemaker"}
+
+
 def test_apt_gets_its_environment_from_one_definition() -> None:
     """The definition suspends needrestart. The image of a practice node has no needrestart and runs no daemon."""
     assert files_with("DEBIAN_FRONTEND") == {"cluster/apt.py", "practice/image.py"}
@@ -78,8 +94,6 @@ def test_no_new_parser_takes_the_text_of_a_failed_query() -> None:
         "diagnosis/doctor/collect/pacemaker.py",
         "diagnosis/doctor/saved/ended_problems.py",
         "diagnosis/doctor/saved/text_parts.py",
-        "diagnosis/resets/proxmox.py",
-        "diagnosis/resets/query.py",
         "diagnosis/review/gather.py",
         "engine/nodes/service.py",
         "engine/nodes/snapshot.py",
@@ -90,6 +104,8 @@ def test_no_new_parser_takes_the_text_of_a_failed_query() -> None:
         "monitor/quorum_device/qdevice.py",
         "monitor/quorum_device/qnetd.py",
         "monitor/stability/activity.py",
+        "resets/proxmox.py",
+        "resets/query.py",
         "ssh/remote_script.py",
         "stack/pacemaker/query.py",
         "stack/power/runner.py",

@@ -20,7 +20,8 @@ from corotui.console.terminal.clipboard import Clipboard
 from corotui.directory.known_clusters import user_state_folder
 from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError
-from corotui.monitor.model import LoggedLine, Ring
+from corotui.logs.model import LogLine
+from corotui.monitor.model import Ring
 from corotui.ssh.fanout import wait_for_event
 from corotui.stack.pacemaker.replica import ReplicaSource
 from corotui.workflow.state import ProgressKind, Step, WorkflowState
@@ -137,7 +138,7 @@ class Session:
         """What the Logs screen shows."""
         self.before_logs: ExtraPane | None = None
         """The pane from which the Logs screen was opened."""
-        self.logged: Sequence[LoggedLine] = ()
+        self.logged: Sequence[LogLine] = ()
         """The corosync log lines of all nodes. Empty until a screen starts following the logs."""
         state_dir = workflow.directory.state_dir if save is None else user_state_folder()
         self.background = BackgroundTasks(

@@ -71,7 +71,7 @@ _TAG_END = rf"(?:{_PID})?:(?:\s+|$)"
 _PRIORITY = rf"(?:[<\[]?\w+\.{_LEVEL}[>\]]?|[<\[]{_LEVEL}[>\]])"
 _SUBSYSTEM = r"(?=\[[A-Z]{2,6} {0,4}\])"
 _HEADERS = tuple(
-    (re.compile(pattern), line_format)
+    (regex(pattern), line_format)
     for pattern, line_format in (
         # Heartbeat, and Pacemaker before 1.1.8
         (rf"\s+(?:{_HOST}\s+)?{_TAG}: {_PID}:\s+", LineFormat.SYSLOG),
@@ -113,7 +113,7 @@ _LOOSE_TAG = regex(
 _PADDED_LEVEL = regex(r" ?(crit(?=    )|error(?=   )|warning(?= \[)|notice(?=  )|info(?=    )|debug(?=   )) +")
 """The level in the standard error of corosync and its tools."""
 _LEVEL_WORDS = ("fatal", "panic", "critical", "crit", "error", "warning", "warn", "notice", "info", "debug")
-_CLOSING = {quote: re.compile(rf"{quote}(?:[,;\t](?:{quote}|\S*$)|\s*\]?$)") for quote in "\"'`"}
+_CLOSING = {quote: regex(rf"{quote}(?:[,;\t](?:{quote}|\S*$)|\s*\]?$)") for quote in "\"'`"}
 _TAGS_WITHOUT_PID = ("kernel", "systemd", "sudo", "corosync")
 _OLD_DAEMONS = ("pacemakerd", "crmd", "pengine", "stonith-ng", "stonithd", "lrmd", "cib", "attrd")
 _NEW_LEVELS = {"WARN:": "warning:", "ERROR:": "error:", "CRIT:": "crit:"}

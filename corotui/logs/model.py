@@ -19,7 +19,7 @@ class LogLine:
     """One log message, separated from the prefix of its log format."""
 
     at: float
-    """The Unix timestamp, by the clock of the node."""
+    """The Unix timestamp, by the clock of the node, unless the reader was given its offset."""
     node: str
     """The node that wrote the line."""
     program: str
@@ -37,6 +37,11 @@ class LogLine:
     """1.0 if the timestamp has only whole seconds: the true time is then up to one second after `at`."""
     utc_offset: int = 0
     """The seconds east of UTC of the zone in which the timestamp was written."""
+
+    @property
+    def labeled_text(self) -> str:
+        """The text, preceded by the program unless the text itself shows where it comes from."""
+        return self.text if self.program in ("corosync", "systemd") else f"{self.program}: {self.text}"
 
 
 @dataclass(frozen=True, slots=True)

@@ -101,11 +101,11 @@ class Stamp(NamedTuple):
 
 def parse_stamp(line: str, position: int = 0) -> tuple[Stamp, int] | None:
     """Return the timestamp that begins at `position`, and the position after it. Return None if there is none."""
+    if match := _UNIX.match(line, position):  # first, so that `status` compiles no other pattern
+        return stamp_of(float(match[0])), match.end()
     for pattern in (_ISO, _SYSLOG, _CTIME, _RFC_2822, _DOTTED):
         if (match := pattern.match(line, position)) and (stamp := _stamp(match.groupdict())):
             return stamp, match.end()
-    if match := _UNIX.match(line, position):
-        return stamp_of(float(match[0])), match.end()
     return None
 
 

@@ -10,8 +10,8 @@ from typing import Final
 from corotui.cluster.cib_secrets import remember_secrets
 from corotui.cluster.limits import MAX_LINES
 from corotui.errors import AuthenticationError, CorotuiError, HostKeyError
-from corotui.monitor.journal_lines import parse_journal, seconds_ahead
-from corotui.monitor.model import LoggedLine
+from corotui.logs.journal import parse_journal, seconds_ahead
+from corotui.logs.model import LogLine
 from corotui.monitor.stream import start_command
 from corotui.ssh.connections import Connections
 from corotui.ssh.remote_script import with_functions
@@ -33,7 +33,7 @@ printf '\\n%s\\n' {_END_OF_SETTINGS}
 export TZ=UTC
 form=$(precise_form)
 date +%s.%N
-corosync_journal exec journalctl -q -f -n {_INITIAL_LINES} -o "$form" \\
+corosync_journal follow_journal -n {_INITIAL_LINES} -o "$form" \\
     _SYSTEMD_UNIT=pacemaker.service + UNIT=pacemaker.service _PID=1 + 2>/dev/null &
 follower=$!
 exec 3<&0
@@ -47,22 +47,22 @@ class MergedLog:
     """The most recent log lines of all nodes, sorted by time."""
 
     def __init__(self) -> None:
-        self.lines: list[LoggedLine] = []
+        self.lines: list[LogLine] = []
         """The log lines, oldest first."""
 
-    def add(self, line: LoggedLine) -> None:
+    def add(self, line: LogLine) -> None:
         """Insert a line in time order. Drop the oldest line if the log is full."""
         insort(self.lines, line, key=attrgetter("at"))
         if len(self.lines) > MAX_LOG_LINES:
             del self.lines[0]
 
 
-async def follow_logs(connections: Connections, nodes_now: Callable[[], Sequence[str]]) -> AsyncGenerator[LoggedLine]:
+async def follow_logs(connections: Connections, nodes_now: Callable[[], Sequence[str]]) -> AsyncGenerator[LogLine]:
     """Yield the recent log lines of all nodes and then every new line, until closed. Reconnects to lost nodes.
 
     `nodes_now` returns the current node names. A new node is followed as soon as another node logs that it joined.
     """
-    lines: asyncio.Queue[LoggedLine] = asyncio.Queue(_QUEUE_SIZE)
+    lines: asyncio.Queue[LogLine] = asyncio.Queue(_QUEUE_SIZE)
     tasks: dict[str, asyncio.Task[None]] = {}
     try:
         while True:
@@ -84,7 +84,7 @@ async def _learn_secrets(session: LineSession) -> None:
     remember_secrets("\n".join(settings))
 
 
-async def _follow(connections: Connections, name: str, lines: asyncio.Queue[LoggedLine]) -> None:
+async def _follow(connections: Connections, name: str, lines: asyncio.Queue[LogLine]) -> None:
     last = 0.0
     delay = _RETRY_DELAY
     while True:

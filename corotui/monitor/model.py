@@ -517,26 +517,6 @@ def event_schema() -> dict[str, Any]:  # Any: JSON
     }
 
 
-@dataclass(frozen=True, slots=True)
-class LoggedLine:
-    """A line of a node's journal."""
-
-    at: float
-    """The time of the log line, in Unix seconds by this machine's clock."""
-    node: str
-    """Name of the node."""
-    text: str
-    """The text of the log message."""
-    program: str = "corosync"
-    """The syslog tag, without the PID."""
-    pid: int | None = field(default=None, compare=False)
-
-    @property
-    def labeled_text(self) -> str:
-        """The text, preceded by the program unless the text itself shows where it comes from."""
-        return self.text if self.program in ("corosync", "systemd") else f"{self.program}: {self.text}"
-
-
 def _summarise_links(nodes: Iterable[NodeView]) -> Iterator[LinkSummary]:
     """Yield a summary for each link number, from the views of the running nodes."""
     by_number: dict[int, list[LinkView]] = {}

@@ -64,7 +64,7 @@ tick() {
 # journalctl is started again if it exits.
 read_log() {
     while :; do
-        corosync_journal journalctl -q -f -n 0 -o cat _SYSTEMD_UNIT=pacemaker.service + 2>/dev/null |
+        corosync_journal follow_journal -n 0 -o cat _SYSTEMD_UNIT=pacemaker.service + 2>/dev/null |
             select_log -e ': State transition ' -e ': Initiating ' -e ': Result of ' --line-buffered -H --label=log
         pause "$((beat * rest))"
     done

@@ -41,6 +41,9 @@ CONF_SECTION = "conf"
 Other sections are decoded as UTF-8.
 """
 
+FUNCTION_FOLDERS = ("ssh/functions", "logs/functions")
+"""The folders of the shell functions that every script may call."""
+
 _SECTION_LIMIT = 1 << 20
 _BETWEEN_SECTIONS = "script"  # stands for the code outside the sections
 _KILLED = range(129, 160)  # the exit codes with which sh and sudo report a signal
@@ -59,12 +62,13 @@ def read_script(package: str, name: str) -> str:
 
 @cache
 def _functions() -> Mapping[str, str]:
-    """Return the shell functions in the folder `functions` by name."""
+    """Return the shared shell functions by name."""
     functions = {}
-    for path in files("corotui.ssh").joinpath("functions").iterdir():
-        if path.name.endswith(".sh"):
-            for match in _FUNCTION.finditer(read_script("corotui.ssh", f"functions/{path.name}")):
-                functions[match[1]] = match[0]
+    for folder in FUNCTION_FOLDERS:
+        for path in files("corotui").joinpath(folder).iterdir():
+            if path.name.endswith(".sh"):
+                for match in _FUNCTION.finditer(read_script("corotui", f"{folder}/{path.name}")):
+                    functions[match[1]] = match[0]
     return functions
 
 
@@ -103,7 +107,7 @@ class RemoteScript:
     """A script that runs as root on a node. It is sent through stdin, so `ps` shows only `sh -s` and the arguments."""
 
     body: str
-    """The POSIX sh source. It may use the functions in the folder `functions`."""
+    """The POSIX sh source. It may use the functions in `FUNCTION_FOLDERS`."""
     timeout: float = 30.0
     """Seconds allowed for the entire script."""
     limit: int = 1 << 20
@@ -225,26 +229,11 @@ The script also fails unless the same corosync daemon is running before and afte
 user on the node could forge the response.
 """
 
-JOURNAL_RESPONDS = """\
-journal_state=
-journal_responds() {
-    if [ -z "$journal_state" ]; then
-        journal_state=ok
-        [ ! -d /run/systemd/system ] || answer_of 5 journalctl -q --no-pager -n 1 >/dev/null || journal_state=failed
-        [ "$journal_state" = ok ] || journal_between() { :; }
-    fi
-    [ "$journal_state" = ok ]
-}
-"""
-"""A shell function that fails if journalctl hangs or fails, so that a script waits for it only once.
-
-Call it outside of pipelines. After a failure, `daemon_log` and `resource_log` skip the journal.
-"""
 
 RECENT_LOG = RemoteScript('shift\nrecent_log "$@" | tail -n 1000\n', timeout=15.0, name="journal")
 """A script that prints recent log messages from and about corosync. Usage: `journal MS FORM [UNTIL]`.
 
-See `recent_log` in functions/daemons.sh.
+See `recent_log` in logs/functions/journal.sh.
 """
 
 

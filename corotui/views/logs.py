@@ -10,7 +10,7 @@ from corotui.logs.errors.last_errors import gravity
 from corotui.logs.errors.quotes import Gravity
 from corotui.logs.messages.explain import explain_line
 from corotui.logs.messages.scope import is_stack_program, names_stack_unit
-from corotui.monitor.model import LoggedLine
+from corotui.logs.model import LogLine
 from corotui.patterns import regex
 from corotui.views.layout import LazyRow, Piece, RenderContext, Row, StyledLine, cut_rows, faint, item, mark
 lazy from corotui.diagnosis.log_context.focus import LogFocus
@@ -22,13 +22,13 @@ _LOUD_LEVELS = frozenset({"crit", "error", "warning"})
 _MAX_ROWS = 3  # of a new line; Enter shows all of it
 
 
-def render_logs(lines: Sequence[LoggedLine], node: str, context: RenderContext) -> list[Row]:
+def render_logs(lines: Sequence[LogLine], node: str, context: RenderContext) -> list[Row]:
     """Return the cluster's log lines of a node, newest first. If `node` is "", return the lines of all nodes."""
     rows = _line_rows([line for line in reversed(lines) if node in ("", line.node)], has_name=not node)
     return rows or context.note("The journal has no corosync messages yet.")
 
 
-def render_merged(lines: Sequence[LoggedLine], focus: LogFocus, context: RenderContext) -> list[Row]:
+def render_merged(lines: Sequence[LogLine], focus: LogFocus, context: RenderContext) -> list[Row]:
     """Return the lines of all nodes, oldest first, with a rule at the moment of the focus."""
     return _with_moment(_line_rows(lines, has_name=True), focus, context)
 
@@ -51,17 +51,17 @@ def _with_moment(rows: list[Row], focus: LogFocus, context: RenderContext) -> li
         return rows
     position = 0
     for number, row in enumerate(rows, 1):
-        if isinstance(row.about, LoggedLine) and row.about.at < focus.at:
+        if isinstance(row.about, LogLine) and row.about.at < focus.at:
             position = number
     rule = context.rule(f"{format_clock(focus.at)}  {focus.what}").truncate(context.width)
     return [*rows[:position], Row(rule), *rows[position:]]
 
 
-def _line_rows(lines: Sequence[LoggedLine], *, has_name: bool) -> list[Row]:
+def _line_rows(lines: Sequence[LogLine], *, has_name: bool) -> list[Row]:
     return [LazyRow(partial(_render_line, line, has_name=has_name), line) for line in lines]
 
 
-def _render_line(line: LoggedLine, *, has_name: bool) -> StyledLine:
+def _render_line(line: LogLine, *, has_name: bool) -> StyledLine:
     """Return a log line with its message before its source. A message of a healthy cluster is dim."""
     severity = _severity(line)
     first = "  " if severity == "info" else mark(severity)
@@ -75,12 +75,12 @@ def _render_line(line: LoggedLine, *, has_name: bool) -> StyledLine:
     return StyledLine((f"{clock} ", "context"), name, first, text, (f"  [{' '.join(source)}]", "context"))
 
 
-def is_of_cluster(line: LoggedLine) -> bool:
+def is_of_cluster(line: LogLine) -> bool:
     """True if the dictionary of messages applies to a line. Other programs use the same words."""
     return is_stack_program(line.program) or (line.program == "systemd" and names_stack_unit(line.text))
 
 
-def _severity(line: LoggedLine) -> str:
+def _severity(line: LogLine) -> str:
     if not is_of_cluster(line):
         return "warning" if gravity(line.text) >= Gravity.WARNING else "info"
     known = explain_line(line.text)

@@ -6,9 +6,10 @@ from corotui.cluster.finding import MEMBER_MISSING, Finding, Severity, worst_sev
 from corotui.cluster.gaps import QueryGap, describe_gaps
 from corotui.cluster.phrasing import format_clock
 from corotui.logs.errors.last_errors import without_decoration
+from corotui.logs.model import LogLine
 from corotui.monitor.health import HealthKind, has_recurring_fault
 from corotui.monitor.links import LINK_DOWN, without_links_of_absent_nodes
-from corotui.monitor.model import LoggedLine, Ring
+from corotui.monitor.model import Ring
 from corotui.monitor.overview.failover import describe_failover
 from corotui.monitor.overview.model import Overview, are_services_unread
 from corotui.monitor.pacemaker_checks.codes import PACEMAKER_UNKNOWN, STANDBY_UNFIT, UNCLEAN
@@ -153,7 +154,7 @@ def _why_unread(ring: Ring) -> str:
 # Diagnoses
 
 
-def diagnosis_entries(diagnosis: Diagnosis, *, is_busy: bool, new_line: LoggedLine | None = None) -> list[LabelledText]:
+def diagnosis_entries(diagnosis: Diagnosis, *, is_busy: bool, new_line: LogLine | None = None) -> list[LabelledText]:
     """Return the effect on clients, the first cause, the next step and the other problems.
 
     `new_line` is the most telling new log line, if the cause is not known.

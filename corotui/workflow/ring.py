@@ -16,6 +16,7 @@ from corotui.engine.record.journal import STEPS, Journal, JournalEntry, RunRecor
 from corotui.engine.record.recorder import close_ended_elsewhere
 from corotui.engine.record.unfinished import UnfinishedWatch
 from corotui.errors import CorotuiError, WorkError
+from corotui.logs.model import LogLine
 from corotui.memory import release_memory
 from corotui.monitor.acknowledgement import without_acknowledged
 from corotui.monitor.bug_log import BugLog
@@ -28,7 +29,7 @@ from corotui.monitor.history.fill import fill_last_gap
 from corotui.monitor.history.record import recording
 from corotui.monitor.history.store import as_inferred, latest_events, recent_past
 from corotui.monitor.journal_stream import follow_logs
-from corotui.monitor.model import LoggedLine, Ring, RingEvent, runs_only_default_conf
+from corotui.monitor.model import Ring, RingEvent, runs_only_default_conf
 from corotui.monitor.overview.model import are_services_unread
 from corotui.monitor.overview.nodes import overview_nodes
 from corotui.monitor.query import query_ring
@@ -283,7 +284,7 @@ class WatchedRing(Operations):
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
 
-    async def logged_lines(self) -> AsyncGenerator[LoggedLine]:
+    async def logged_lines(self) -> AsyncGenerator[LogLine]:
         """Yield the recent cluster log lines of all nodes and then every new line, until the generator is closed."""
         async with aclosing(follow_logs(await self.shells.connections(), lambda: self.state.node_names)) as lines:
             async for line in lines:

@@ -11,10 +11,11 @@ from corotui.cluster.finding import Severity
 from corotui.cluster.model import Node
 from corotui.console.panes.ring import render_logs
 from corotui.directory.directory import Directory
+from corotui.logs.model import LogLine
 from corotui.monitor.events.hooks import message
 from corotui.monitor.events.kinds import EventFields, EventKind
 from corotui.monitor.history.store import HistoryEntry, RingHistory, Watched
-from corotui.monitor.model import LoggedLine, RingEvent
+from corotui.monitor.model import RingEvent
 from corotui.views.layout import RenderContext, plain_text
 from tests.support.command_line import CommandLine
 from tests.support.fake_dependencies import FakeConnections, use
@@ -109,5 +110,5 @@ def test_history_stores_and_prints_no_password(run: CommandLine, tmp_path: Path)
 @pytest.mark.usefixtures("_known_cib")
 @pytest.mark.parametrize("width", [60, 200])
 def test_console_log_has_no_password(width: int) -> None:
-    lines = [LoggedLine(1000.0, "db1", text, "pacemaker-fenced") for text in TEXTS]
+    lines = [LogLine(1000.0, "db1", "pacemaker-fenced", text) for text in TEXTS]
     assert_clean(plain_text(render_logs(lines, "", RenderContext(width, 1000.0))))

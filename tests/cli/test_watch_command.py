@@ -9,8 +9,9 @@ from corotui.cli import exit_codes
 from corotui.cli.main import main
 from corotui.cli.output import Output
 from corotui.directory.directory import Directory
+from corotui.logs.model import LogLine
 from corotui.monitor.history.legacy import legacy_event
-from corotui.monitor.model import LoggedLine, RingEvent
+from corotui.monitor.model import RingEvent
 from corotui.workflow.ring import WatchedRing
 from tests.support.command_line import CommandLine
 
@@ -19,8 +20,8 @@ from tests.support.command_line import CommandLine
 def cluster(directory: Directory, monkeypatch: pytest.MonkeyPatch) -> str:
     """A cluster that produces one log line, then one event, and then nothing more."""
 
-    async def log(_: WatchedRing) -> AsyncIterator[LoggedLine]:
-        yield LoggedLine(0.0, "node1", "Ready to provide service.")
+    async def log(_: WatchedRing) -> AsyncIterator[LogLine]:
+        yield LogLine(0.0, "node1", "corosync", "Ready to provide service.")
         await asyncio.Event().wait()
 
     async def changes(*_: object, **__: object) -> AsyncIterator[RingEvent]:

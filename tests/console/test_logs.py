@@ -18,8 +18,8 @@ from corotui.diagnosis.doctor.assess.differences import ProfileDifference
 from corotui.diagnosis.doctor.guidance import Diagnosis, Guidance
 from corotui.diagnosis.doctor.log_focus import FocusFinder, diagnosis_focus
 from corotui.diagnosis.log_context.novelty import NewLine
+from corotui.logs.model import LogLine
 from corotui.monitor.diagnosis_trigger import symptoms_of
-from corotui.monitor.model import LoggedLine
 from corotui.past.ring.model import Disturbance, DisturbanceKind, Stability
 from corotui.stack.pacemaker.resource_config import AgentAction
 from corotui.views.grid import GridItem
@@ -30,8 +30,8 @@ from tests.support.open_console import console
 from tests.support.states import NOW
 
 FAILED_AT = int(NOW) - 60
-WAITING = LoggedLine(FAILED_AT + 1, "node2", "waiting for the license server", "orders")
-USUAL = tuple(LoggedLine(FAILED_AT + seconds, "node1", f"request {seconds}", "web") for seconds in range(-50, 50, 2))
+WAITING = LogLine(FAILED_AT + 1, "node2", "orders", "waiting for the license server")
+USUAL = tuple(LogLine(FAILED_AT + seconds, "node1", "web", f"request {seconds}") for seconds in range(-50, 50, 2))
 
 
 def failed_state():
@@ -74,7 +74,7 @@ async def test_every_screen_has_the_logs_and_gets_back_without_a_new_query(scree
 
 async def test_logs_of_a_healthy_node_have_only_its_lines_and_its_shell() -> None:
     async with console(overviews.database()) as ui:
-        ui.workflow.ring.log = [LoggedLine(NOW - 9, name, f"line of {name}", "corosync") for name in ("node2", "node3")]
+        ui.workflow.ring.log = [LogLine(NOW - 9, name, "corosync", f"line of {name}") for name in ("node2", "node3")]
         ui.pane.select("node2")
         await ui.press("o")
         await ui.until(lambda: "line of node2" in ui.words)
@@ -86,13 +86,13 @@ async def test_logs_of_a_healthy_node_have_only_its_lines_and_its_shell() -> Non
 
 async def test_log_stays_where_the_wheel_has_scrolled_it_until_it_is_at_its_end_again() -> None:
     async with console(overviews.database()) as ui:
-        ui.workflow.ring.log = [LoggedLine(NOW - 99 + n, "node1", f"line {n}.", "corosync") for n in range(90)]
+        ui.workflow.ring.log = [LogLine(NOW - 99 + n, "node1", "corosync", f"line {n}.") for n in range(90)]
         await ui.press("o")
         await ui.until(lambda: "line 89." in ui.words)
         for row, is_shown in ((10, False), (999, True)):
             ui.pane.row_list.scroll_to(y=row, animate=False)
             await ui.settle()
-            ui.session.logged = [*ui.session.logged, LoggedLine(NOW + row, "node1", f"late {row}.", "corosync")]
+            ui.session.logged = [*ui.session.logged, LogLine(NOW + row, "node1", "corosync", f"late {row}.")]
             ui.session.render_now()
             await ui.settle()
             assert (f"late {row}." in ui.words) == is_shown

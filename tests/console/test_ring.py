@@ -13,6 +13,7 @@ from corotui.cluster.phrasing import format_clock, format_datetime
 from corotui.console.style import StyleContext
 from corotui.console.themes import DARK
 from corotui.directory.directory import Directory
+from corotui.logs.model import LogLine
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history.legacy import legacy_event
 from corotui.monitor.history.store import (
@@ -25,7 +26,7 @@ from corotui.monitor.history.store import (
 )
 from corotui.monitor.journal_stream import MAX_LOG_LINES, MergedLog
 from corotui.monitor.membership import merge_views
-from corotui.monitor.model import LinkView, LoggedLine, NodeView, Ring
+from corotui.monitor.model import LinkView, NodeView, Ring
 from corotui.monitor.ready import Need
 from corotui.views.ring import render_matrix, render_ring
 from corotui.workflow.state import Step, WorkflowState
@@ -147,9 +148,9 @@ def test_no_state_is_shown_for_a_time_before_the_first_sample(directory: Directo
 
 
 LOG = (
-    LoggedLine(NOW - 5, "node1", "[TOTEM ] A processor failed, forming new configuration."),
-    LoggedLine(NOW - 9, "node2", "[KNET  ] link: host: 3 link: 0 is down"),
-    LoggedLine(NOW - 1, "node2", "[QUORUM] Members[2]: 1 2"),
+    LogLine(NOW - 5, "node1", "corosync", "[TOTEM ] A processor failed, forming new configuration."),
+    LogLine(NOW - 9, "node2", "corosync", "[KNET  ] link: host: 3 link: 0 is down"),
+    LogLine(NOW - 1, "node2", "corosync", "[QUORUM] Members[2]: 1 2"),
 )
 
 
@@ -216,7 +217,7 @@ async def test_node_details_graph_latency_and_loss_over_the_chosen_span(tmp_path
 def test_merged_log_keeps_the_newest_lines() -> None:
     log = MergedLog()
     for number in range(MAX_LOG_LINES + 10):
-        log.add(LoggedLine(float(-number if number % 2 else number), "node1", "x"))
+        log.add(LogLine(float(-number if number % 2 else number), "node1", "corosync", "x"))
     assert len(log.lines) == MAX_LOG_LINES
     assert log.lines == sorted(log.lines, key=lambda line: line.at)
     assert log.lines[-1].at == MAX_LOG_LINES + 8

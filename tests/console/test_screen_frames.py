@@ -7,7 +7,7 @@ import pytest
 from corotui.console.dialogs.confirm import ConfirmDialog
 from corotui.console.keys import Keymap
 from corotui.diagnosis.log_context.novelty import NewLine
-from corotui.monitor.model import LoggedLine
+from corotui.logs.model import LogLine
 from tests.support import console_states, overviews
 from tests.support import incident_samples as samples
 from tests.support.console_scenes import SCENES, with_incidents
@@ -72,7 +72,7 @@ async def test_keys_reach_the_incident_after_its_list_has_lost_its_room() -> Non
 
 
 async def test_tab_of_the_logs_switches_the_lines_and_the_details_have_the_whole_line() -> None:
-    line = LoggedLine(NOW - 5, "node1", "request " * 30 + "[bold]ends here", "web")
+    line = LogLine(NOW - 5, "node1", "web", "request " * 30 + "[bold]ends here")
     async with console(overviews.database(), (160, 48)) as ui:
         ui.workflow.logs.new = (NewLine(line, 1),)
         ui.workflow.logs.all = [line]

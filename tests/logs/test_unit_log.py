@@ -7,9 +7,9 @@ from corotui.ssh.remote_script import RemoteScript
 
 JOURNALCTL = """\
 case $* in
-*"-o json"*)
-    echo '{"_PID":"7","SYSLOG_IDENTIFIER":"check"}'
-    echo '{"_PID":"8","SYSLOG_IDENTIFIER":"check","_SYSTEMD_UNIT":"other.service"}' ;;
+*"-o export"*)
+    printf '%s\\n' __CURSOR=a __REALTIME_TIMESTAMP=1000000 _PID=7 SYSLOG_IDENTIFIER=check ''
+    printf '%s\\n' __CURSOR=b __REALTIME_TIMESTAMP=2000000 _PID=8 SYSLOG_IDENTIFIER=check _SYSTEMD_UNIT=other.service ;;
 *) echo "$*" ;;
 esac
 """

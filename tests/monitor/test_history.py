@@ -18,6 +18,7 @@ from corotui.cluster.events import Event, EventSink, Note, ignore_event
 from corotui.cluster.finding import Severity
 from corotui.cluster.gaps import FailureKind, QueryGap, ToolFailure, Topic
 from corotui.directory.directory import Directory
+from corotui.logs.model import LogLine
 from corotui.monitor import suspensions
 from corotui.monitor.events.from_logs import LoggedEvents
 from corotui.monitor.events.kinds import EventFields, EventKind, EventSource
@@ -40,7 +41,7 @@ from corotui.monitor.history.store import (
     unrecorded,
 )
 from corotui.monitor.membership import merge_views
-from corotui.monitor.model import DeviceView, ErrorReason, LoggedLine, NodeView, Ring, RingEvent
+from corotui.monitor.model import DeviceView, ErrorReason, NodeView, Ring, RingEvent
 from tests.support.event_scenarios import scenarios
 from tests.support.ring_outputs import node_view
 
@@ -305,30 +306,30 @@ async def test_recording_continues_after_an_unexpected_exception(
 
 HEALTHY = merge_views([node_view(name, ring_id="1.a", down_count=0) for name in NAMES], EXPECTED)
 KILLED = """\
-1000.100000 node1 corosync[900]:   [KNET  ] link: host: 3 link: 0 is down
-1000.100000 node1 corosync[900]:   [KNET  ] host: host: 3 has no active links
-1000.900000 node1 corosync[900]:   [TOTEM ] A processor failed, forming new configuration: token timed out (3650ms)
-1001.500000 node1 corosync[900]:   [TOTEM ] A new membership (1.e) was formed. Members left: 3
-1001.500000 node1 corosync[900]:   [TOTEM ] Failed to receive the leave message. failed: 3
-1001.600000 node1 corosync[900]:   [QUORUM] Members[2]: 1 2
+0000001000.100000 node1 corosync[900]:   [KNET  ] link: host: 3 link: 0 is down
+0000001000.100000 node1 corosync[900]:   [KNET  ] host: host: 3 has no active links
+0000001000.900000 node1 corosync[900]:   [TOTEM ] A processor failed, forming new configuration: token timed out (3650ms)
+0000001001.500000 node1 corosync[900]:   [TOTEM ] A new membership (1.e) was formed. Members left: 3
+0000001001.500000 node1 corosync[900]:   [TOTEM ] Failed to receive the leave message. failed: 3
+0000001001.600000 node1 corosync[900]:   [QUORUM] Members[2]: 1 2
 """
 BACK = """\
-2000.000000 node1 corosync[900]:   [KNET  ] rx: host: 3 link: 0 is up
-2000.500000 node1 corosync[900]:   [TOTEM ] A new membership (1.12) was formed. Members joined: 3
-2000.600000 node1 corosync[900]:   [QUORUM] Members[3]: 1 2 3
+0000002000.000000 node1 corosync[900]:   [KNET  ] rx: host: 3 link: 0 is up
+0000002000.500000 node1 corosync[900]:   [TOTEM ] A new membership (1.12) was formed. Members joined: 3
+0000002000.600000 node1 corosync[900]:   [QUORUM] Members[3]: 1 2 3
 """
 RESTARTED = """\
-1000.000000 node3 systemd[1]: corosync.service: Main process exited, code=killed, status=9/KILL
-1999.000000 node3 corosync[990]:   [MAIN  ] Corosync Cluster Engine 3.1.7 starting up
-1999.500000 node3 corosync[990]:   [TOTEM ] A new membership (3.f) was formed. Members joined: 3
-1999.600000 node3 corosync[990]:   [QUORUM] Members[1]: 3
-2000.500000 node3 corosync[990]:   [TOTEM ] A new membership (1.12) was formed. Members joined: 1 2
-2000.600000 node3 corosync[990]:   [QUORUM] This node is within the primary component and will provide service.
-2000.700000 node3 corosync[990]:   [QUORUM] Members[3]: 1 2 3
+0000001000.000000 node3 systemd[1]: corosync.service: Main process exited, code=killed, status=9/KILL
+0000001999.000000 node3 corosync[990]:   [MAIN  ] Corosync Cluster Engine 3.1.7 starting up
+0000001999.500000 node3 corosync[990]:   [TOTEM ] A new membership (3.f) was formed. Members joined: 3
+0000001999.600000 node3 corosync[990]:   [QUORUM] Members[1]: 3
+0000002000.500000 node3 corosync[990]:   [TOTEM ] A new membership (1.12) was formed. Members joined: 1 2
+0000002000.600000 node3 corosync[990]:   [QUORUM] This node is within the primary component and will provide service.
+0000002000.700000 node3 corosync[990]:   [QUORUM] Members[3]: 1 2 3
 """
 
 
-def journals(first: str, third: str = "") -> dict[str, tuple[LoggedLine, ...]]:
+def journals(first: str, third: str = "") -> dict[str, tuple[LogLine, ...]]:
     """Return identical journals for node1 and node2, and a journal for node3 if `third` is given."""
     found = {name: parse_journal(name, first, ahead=0) for name in NAMES[:2]}
     return found | ({"node3": parse_journal("node3", third, ahead=0)} if third else {})
@@ -356,7 +357,7 @@ def test_journal_replay_reports_no_link_failure_after_a_rejoin(link_up: str) -> 
 
 
 def test_journal_replay_omits_the_link_failure_that_precedes_a_loss() -> None:
-    events, _ = replayed(KILLED.replace("1000.100000", "994.000000"))
+    events, _ = replayed(KILLED.replace("1000.100000", "0994.000000"))
     assert [event.kind for event in events] == [EventKind.NODE_LOST]
 
 
@@ -375,16 +376,16 @@ def test_replay_resolves_name_of_joining_node_and_skips_old_journal_lines() -> N
 
 
 def test_journal_replay_ignores_lines_from_corosync_config_test() -> None:
-    tested = "1000.540204 node1 corosync[1817]:   [MAIN  ] Corosync Cluster Engine exiting normally\n"
+    tested = "0000001000.540204 node1 corosync[1817]:   [MAIN  ] Corosync Cluster Engine exiting normally\n"
     assert replayed(tested)[0] == ()
 
 
 def test_replay_detects_clean_stop_in_journal_of_stopped_node() -> None:
     stopped = """\
-1000.000000 node3 systemd[1]: Stopping corosync.service - Corosync Cluster Engine...
-1000.100000 node3 corosync[900]:   [SERV  ] Unloading all Corosync service engines.
-1000.200000 node3 corosync[900]:   [MAIN  ] Corosync Cluster Engine exiting normally
-1000.300000 node3 systemd[1]: Stopped corosync.service - Corosync Cluster Engine.
+0000001000.000000 node3 systemd[1]: Stopping corosync.service - Corosync Cluster Engine...
+0000001000.100000 node3 corosync[900]:   [SERV  ] Unloading all Corosync service engines.
+0000001000.200000 node3 corosync[900]:   [MAIN  ] Corosync Cluster Engine exiting normally
+0000001000.300000 node3 systemd[1]: Stopped corosync.service - Corosync Cluster Engine.
 """
     _, ring = replayed("", stopped)
     assert [view.name for view in ring.nodes if not view.running] == ["node3"]
@@ -477,8 +478,8 @@ def test_journal_line_without_a_year_is_dated_in_the_past(monkeypatch: pytest.Mo
 
 
 def test_links_that_the_last_node_saw_fail_in_a_power_cut_are_no_events() -> None:
-    start = "2000.000000 node1 systemd[1]: Starting corosync.service - Corosync Cluster Engine...\n"
-    down = "1000.000000 node3 corosync[9]:   [KNET  ] link: host: 1 link: 0 is down\n"
+    start = "0000002000.000000 node1 systemd[1]: Starting corosync.service - Corosync Cluster Engine...\n"
+    down = "0000001000.000000 node3 corosync[9]:   [KNET  ] link: host: 1 link: 0 is down\n"
     assert EventKind.LINK_DOWN not in [event.kind for event in replayed(start, down + start)[0]]
     assert EventKind.LINK_DOWN in [event.kind for event in replayed("", down)[0]]
 

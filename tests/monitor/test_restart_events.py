@@ -7,12 +7,13 @@ from dataclasses import dataclass, replace
 import pytest
 
 from corotui.cluster.finding import Severity
+from corotui.logs.model import LogLine
 from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.events.tracker import ChangeTracker
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history.replay import replay
 from corotui.monitor.membership import merge_views
-from corotui.monitor.model import LinkView, LoggedLine, NodeView, Ring, RingEvent
+from corotui.monitor.model import LinkView, NodeView, Ring, RingEvent
 from tests.support.changing_rings import outlines
 
 Timeline = list[tuple[float, NodeView]]
@@ -173,9 +174,9 @@ def test_quick_restart_after_a_kill_is_a_warning() -> None:
     assert (event.kind, event.severity) == (EventKind.MEMBERSHIP_REFORMED, Severity.WARNING)
 
 
-def journal(before: NodeView, timeline: Timeline, rng: random.Random) -> list[LoggedLine]:
+def journal(before: NodeView, timeline: Timeline, rng: random.Random) -> list[LogLine]:
     """Return what a node logs for its states, slowly and with a clock that is slightly off."""
-    lines: list[LoggedLine] = []
+    lines: list[LogLine] = []
     offset = rng.uniform(-1, 1)
     slowness = rng.choice((0.01, 0.5, 2.0))
     for since, view in timeline:
@@ -188,7 +189,7 @@ def journal(before: NodeView, timeline: Timeline, rng: random.Random) -> list[Lo
             texts.append(f"[QUORUM] Members[{len(view.members)}]: {' '.join(name[-1] for name in view.members)}")
         for text in texts:
             at = max(lines[-1].at if lines else 0.0, since + offset) + rng.uniform(0.001, slowness)
-            lines.append(LoggedLine(at, view.name, text, "systemd" if text.startswith("Starting") else "corosync"))
+            lines.append(LogLine(at, view.name, "systemd" if text.startswith("Starting") else "corosync", text))
         before = view
     return lines
 
@@ -223,9 +224,7 @@ def test_journal_replay_invents_no_split_after_a_power_cut_of_all_nodes(size: in
             55.01: "[QUORUM] This node is within the primary component",
             55.02: f"[QUORUM] Members[{size}]: {ids}",
         }
-        journals[name] = [
-            LoggedLine(at, name, text, "systemd" if at < 52 else "corosync") for at, text in texts.items()
-        ]
+        journals[name] = [LogLine(at, name, "systemd" if at < 52 else "corosync", text) for at, text in texts.items()]
     journals[erased] = []
     events, ring = replay(cluster.ring(cluster.healthy()), journals, cluster.expected, until=100.0)
     assert {event.kind for event in events} <= {EventKind.COROSYNC_STARTED, EventKind.NODE_JOINED}

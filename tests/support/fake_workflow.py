@@ -38,7 +38,8 @@ from corotui.engine.outcome import Outcome
 from corotui.engine.requests import DEFAULT_OPTIONS, ConfRequest, PlanOptions, Request
 from corotui.engine.status import RolloutStatus
 from corotui.errors import CorotuiError, RefusedError
-from corotui.monitor.model import LoggedLine, Ring
+from corotui.logs.model import LogLine
+from corotui.monitor.model import Ring
 from corotui.ssh.prompts import NonInteractive
 from corotui.stack.facts.model import IpNetwork
 from corotui.stack.pacemaker.fence_edit import FenceEdit
@@ -68,7 +69,7 @@ class FakeLogs:
     """Returns the same lines for every focus."""
 
     new: Sequence[NewLine] = ()
-    all: Sequence[LoggedLine] = ()
+    all: Sequence[LogLine] = ()
 
     async def new_lines(self, focus: LogFocus) -> LogExcerpt:
         return LogExcerpt(focus, focus.period(NOW), tuple(self.new), len(self.all))
@@ -104,7 +105,7 @@ class FakeWorkflow(Workflow):
         """The base versions that were passed to the last `save_conf`."""
         self.gate: asyncio.Event | None = None
         self.has_unsaved_edit = False
-        self.log: tuple[LoggedLine, ...] = ()
+        self.log: tuple[LogLine, ...] = ()
         self.forming: tuple[Ring, ...] = ()
         self.logs = FakeLogs()
         self.service_plan = Plan("db", CONF, "", ())
@@ -307,7 +308,7 @@ class FakeWorkflow(Workflow):
         await self._work("watch")
         await asyncio.Event().wait()
 
-    async def logged_lines(self) -> AsyncGenerator[LoggedLine]:
+    async def logged_lines(self) -> AsyncGenerator[LogLine]:
         for line in self.log:
             yield line
         await asyncio.Event().wait()

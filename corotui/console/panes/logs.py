@@ -22,8 +22,8 @@ from corotui.console.session import Session
 from corotui.diagnosis.log_context.focus import LogFocus
 from corotui.diagnosis.log_context.result import LogExcerpt
 from corotui.diagnosis.log_context.text import describe_meaning, describe_omissions
+from corotui.logs.model import LogLine
 from corotui.monitor.journal_stream import MergedLog
-from corotui.monitor.model import LoggedLine
 from corotui.views.layout import RenderContext, Row, sections
 from corotui.views.logs import is_of_cluster, render_merged, render_new_lines
 from corotui.workflow.state import WorkflowState
@@ -80,7 +80,7 @@ def follow_cluster_log(console: Session) -> None:
     console.background.start_watch("logs", follow)
 
 
-def _render_line(line: LoggedLine, context: RenderContext) -> list[Row]:
+def _render_line(line: LogLine, context: RenderContext) -> list[Row]:
     """Return a log line in full. A line of the cluster's daemons has an explanation."""
     if not is_of_cluster(line):
         return sections(context.text(line.text), context.note(f"Logged by {line.program}."))
@@ -88,11 +88,11 @@ def _render_line(line: LoggedLine, context: RenderContext) -> list[Row]:
     return sections(context.text(line.text), meaning)
 
 
-def _line_title(line: LoggedLine) -> str:
+def _line_title(line: LogLine) -> str:
     return f"{line.node} at {format_clock(line.at)}"
 
 
-def show_line(console: Session, line: LoggedLine) -> None:
+def show_line(console: Session, line: LogLine) -> None:
     """Show a log line in a dialog."""
     console.open_dialog(Sheet(_line_title(line), partial(_render_line, line)))
 
@@ -137,10 +137,10 @@ class LogsPane(ClusterPane):
         return _DETAILS_WIDTH if self.is_split else 0
 
     def details_title(self) -> str:
-        return _line_title(self.selected) if isinstance(self.selected, LoggedLine) else "Line"
+        return _line_title(self.selected) if isinstance(self.selected, LogLine) else "Line"
 
     def render_details(self, state: WorkflowState, context: RenderContext) -> Sequence[Row]:
-        return _render_line(self.selected, context) if isinstance(self.selected, LoggedLine) else ()
+        return _render_line(self.selected, context) if isinstance(self.selected, LogLine) else ()
 
     def activate(self) -> None:
         super().activate()
@@ -216,7 +216,7 @@ class LogsPane(ClusterPane):
         if self._tabs.is_mounted:
             self._tabs.active = self._lines.value
             self._tabs.query_one(f"#{Lines.NODE}").display = Lines.NODE in self._choices
-        lines = [row.about for row in self.row_list.rows if isinstance(row.about, LoggedLine)]
+        lines = [row.about for row in self.row_list.rows if isinstance(row.about, LogLine)]
         at = self._wanted_at
         if at is None or not lines:
             return
@@ -224,7 +224,7 @@ class LogsPane(ClusterPane):
         if self._lines is not Lines.NEW:
             self.call_after_refresh(self._center, min(lines, key=lambda line: abs(line.at - at)))
 
-    def _center(self, line: LoggedLine) -> None:
+    def _center(self, line: LogLine) -> None:
         self.row_list.select(line)
         rows = [number for number, row in enumerate(self.row_list.rows) if row.about == line]
         if rows:
@@ -252,7 +252,7 @@ class LogsPane(ClusterPane):
 
     def enter_key(self) -> KeyBinding:
         selected = self.selected
-        if not isinstance(selected, LoggedLine):
+        if not isinstance(selected, LogLine):
             return KeyBinding("enter", "", do_nothing, disabled_reason="Select a line first.")
         if self._lines is Lines.NEW:
             about = "show all lines around the selected one"
@@ -264,7 +264,7 @@ class LogsPane(ClusterPane):
         following = order[(order.index(self._lines) + 1) % len(order)]
         about = "switch between the new lines, all lines, and those of corosync and Pacemaker"
         selected = self.selected
-        nodes = [selected.node] if isinstance(selected, LoggedLine) else self._focus.nodes
+        nodes = [selected.node] if isinstance(selected, LogLine) else self._focus.nodes
         return (
             KeyBinding("escape", "back", self.console.close_logs),
             KeyBinding("c", following.value, partial(self._switch, following), about),

@@ -24,6 +24,7 @@ from corotui.console.widgets import RowList
 from corotui.diagnosis.log_context.focus import LogFocus
 from corotui.directory.directory import Directory
 from corotui.engine.record.journal import Journal
+from corotui.logs.model import LogLine
 from corotui.monitor.history.store import (
     LinkMetrics,
     PastRing,
@@ -33,7 +34,7 @@ from corotui.monitor.history.store import (
     load_past_ring,
 )
 from corotui.monitor.link_peaks import LinkPeaks
-from corotui.monitor.model import LoggedLine, Ring, RingEvent
+from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.ready import Need
 from corotui.monitor.ring_shape import ring_shape
 from corotui.monitor.stability.text import recent_events
@@ -286,7 +287,7 @@ class RingPane(ClusterPane):
 
     def enter_key(self) -> KeyBinding:
         selected = self.selected
-        if isinstance(selected, LoggedLine):
+        if isinstance(selected, LogLine):
             return KeyBinding("enter", "explain", partial(show_line, self.console, selected))
         if (cursor := self._timeline.cursor) is not None:
             about = "explain the incident at the cursor"

@@ -28,7 +28,7 @@ from corotui.logs.errors.error_rating import Author, is_symptom, rate
 from corotui.logs.errors.last_errors import gravity
 from corotui.logs.errors.quotes import Gravity
 from corotui.logs.messages.scope import is_stack_program
-from corotui.monitor.model import LoggedLine
+from corotui.logs.model import LogLine
 from corotui.patterns import regex
 
 USUAL_PERIOD: Final = 3600.0
@@ -44,7 +44,7 @@ _ACCOUNTING = regex(r"\S+: Consumed .* CPU time.*")  # systemd logs it whenever 
 class NewLine:
     """The first line of its kind in a period."""
 
-    line: LoggedLine
+    line: LogLine
     count: int = 1
     other_nodes: tuple[str, ...] = ()
     """The nodes that have logged this kind later."""
@@ -73,7 +73,7 @@ class LogSample:
     period: Extent
     during: Sequence[NewLine] = ()
     """One for each kind and node."""
-    before: Sequence[LoggedLine] = ()
+    before: Sequence[LogLine] = ()
     """The last line of each kind and node. Their texts may be masked."""
     unplaced: frozenset[str] = frozenset()
     """The names that stand in for the node of a saved file. Such a file can be from any node."""

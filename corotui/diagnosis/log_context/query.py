@@ -20,7 +20,7 @@ from corotui.diagnosis.log_context.novelty import LogSample, NewLine
 from corotui.diagnosis.log_context.result import MAX_TEXT, LogExcerpt, Omission, OmissionKind, as_shown, new_lines_of
 from corotui.errors import CorotuiError
 from corotui.log_worker import in_log_worker
-from corotui.monitor.model import LoggedLine
+from corotui.logs.model import LogLine
 from corotui.patterns import regex
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import FramedScript, OutputSection, read_script, read_text
@@ -47,7 +47,7 @@ class _Answers:
     """The parsed output of all nodes. It has secrets."""
 
     during: list[NewLine] = field(default_factory=list)
-    before: list[LoggedLine] = field(default_factory=list)
+    before: list[LogLine] = field(default_factory=list)
     omissions: list[Omission] = field(default_factory=list)
 
     def add(self, node: str, sections: Mapping[str, OutputSection]) -> None:
@@ -69,7 +69,7 @@ class _Answers:
         uncompared = set()
         for match in filter(None, map(_LINE.fullmatch, lines_of(text))):
             role, at, count, last, program, message = match.groups()
-            line = LoggedLine(float(at) - ahead, node, message, program)
+            line = LogLine(float(at) - ahead, node, program, message)
             if program == _LIMIT:
                 self.omissions.append(Omission(OmissionKind.TOO_MANY_LINES, node))
             elif role == "before":

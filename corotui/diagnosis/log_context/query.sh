@@ -67,7 +67,7 @@ by_kind() {
         }'
 }
 
-journal() { limit 4 journalctl -q --no-pager -o short-unix "$@"; }
+journal() { journal_entries 4 -o short-unix "$@"; }
 
 # at_most: pass on one side of the period. If it has reached the limit, also print the time at which it ends.
 at_most() {

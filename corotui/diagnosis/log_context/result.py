@@ -13,7 +13,7 @@ from corotui.diagnosis.log_context.focus import LogFocus
 from corotui.diagnosis.log_context.novelty import LogSample, NewLine, find_new_lines
 from corotui.diagnosis.log_context.selection import most_telling, without_bursts
 from corotui.logs.errors.last_errors import gravity, without_decoration
-from corotui.monitor.model import LoggedLine
+from corotui.logs.model import LogLine
 
 MAX_TEXT: Final = 400
 """The characters that are kept of a line."""
@@ -96,7 +96,7 @@ def read_excerpt(document: object) -> LogExcerpt:
     lines = []
     for line in stored.lines[:_MAX_NEW_LINES]:
         node, *others = line.nodes
-        logged = LoggedLine(line.at, node, excerpt(line.text, MAX_TEXT), excerpt(line.source, MAX_TEXT))
+        logged = LogLine(line.at, node, excerpt(line.source, MAX_TEXT), excerpt(line.text, MAX_TEXT))
         lines.append(NewLine(logged, line.count, tuple(others), gravity(logged.text)))
     period = lasting(stored.since, stored.until)
     return LogExcerpt(LogFocus("", at=stored.failed_at), period, tuple(lines), stored.lines_read, stored.left_out)

@@ -27,9 +27,9 @@ from corotui.logs.files.reader import LogReader
 from corotui.logs.files.unpack import DAMAGE, ArchivePlace
 from corotui.logs.formats import find_stamp, parse_line
 from corotui.logs.messages.scope import is_stack_program
+from corotui.logs.model import LogLine
 from corotui.logs.text_input import decode_line
 from corotui.logs.timestamps import Stamp
-from corotui.monitor.model import LoggedLine
 from corotui.patterns import regex
 
 _MIN_BASELINE = 600.0
@@ -91,7 +91,7 @@ class _Sampler:
         self._clocks = clocks
         self._usual_clock = next(iter(clocks.values()))
         self._during: dict[tuple[str, str, str], NewLine] = {}
-        self._before: dict[tuple[str, str, str], LoggedLine] = {}
+        self._before: dict[tuple[str, str, str], LogLine] = {}
         self._seen: set[tuple[int, str, str, str]] = set()  # syslog and the journal have the same lines
         self._omissions: list[Omission] = []
         self._began = inf
@@ -168,7 +168,7 @@ class _Sampler:
                 if not is_stack_program(line.program):
                     self._began = min(self._began, line.at)
 
-    def _parse(self, place: ArchivePlace, text: str) -> LoggedLine | None:
+    def _parse(self, place: ArchivePlace, text: str) -> LogLine | None:
         """A line without the header of syslog is from the log file of a service."""
         parsed = parse_line(text)
         if parsed is not None and parsed.host:
@@ -180,4 +180,4 @@ class _Sampler:
         else:
             return None
         clock = self._clocks.get(comparable_name(host)) or _Clock(host or "?", self._usual_clock.utc_offset)
-        return LoggedLine(clock.time_of(stamp, self._at), clock.node, message, program)
+        return LogLine(clock.time_of(stamp, self._at), clock.node, program, message)

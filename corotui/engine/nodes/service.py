@@ -20,7 +20,6 @@ from corotui.resets import query as stack_query
 from corotui.resets.model import NodeStack
 from corotui.ssh.fanout import attempts
 from corotui.ssh.remote_script import (
-    JOURNAL_RESPONDS,
     RECENT_LOG,
     WHILE_RUNNING,
     OutputSection,
@@ -79,7 +78,6 @@ The stop can outlast its command, for example if systemctl loses its connection 
 
 _START_PACEMAKER = RemoteScript(
     f"""\
-{JOURNAL_RESPONDS}
 not_started() {{
   now=$(date +%s)
   ! journal_responds || daemon_log $((now - 60)) $((now + 2)) pacemaker pacemakerd

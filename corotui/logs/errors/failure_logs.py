@@ -1,6 +1,6 @@
 """Select the lines that explain the failure of a resource or a daemon. Pure.
 
-The input is the output of `resource_log` or `daemon_log` in ssh/functions/failure_logs.sh: journal lines, and lines
+The input is the output of `resource_log` or `daemon_log` in logs/functions/failure_logs.sh: journal lines, and lines
 of log files in the form "PATH: LINE".
 """
 

@@ -12,6 +12,8 @@ from corotui.cluster.gaps import Topic
 from corotui.directory.directory import Directory
 from corotui.errors import CorotuiError
 from corotui.log_worker import in_log_worker
+from corotui.logs.journal import parse_journal, seconds_ahead
+from corotui.logs.model import LogLine
 from corotui.logs.recognize import grep_command
 from corotui.monitor.events.kinds import EventSource
 from corotui.monitor.expected import ExpectedRing
@@ -26,8 +28,7 @@ from corotui.monitor.history.store import (
     ring_of,
     unrecorded,
 )
-from corotui.monitor.journal_lines import parse_journal, seconds_ahead
-from corotui.monitor.model import LoggedLine, Ring, RingEvent
+from corotui.monitor.model import Ring, RingEvent
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, text_seen
 from corotui.ssh.shell import Shell
@@ -52,10 +53,10 @@ section journal journal "$2"
 )
 
 
-async def fetch_journals(shells: Shells, since: float) -> Mapping[str, tuple[LoggedLine, ...]]:
+async def fetch_journals(shells: Shells, since: float) -> Mapping[str, tuple[LogLine, ...]]:
     """Return the cluster-related journal lines since `since`, oldest first, for each node with a readable journal."""
 
-    async def fetch_journal(shell: Shell) -> tuple[LoggedLine, ...] | None:
+    async def fetch_journal(shell: Shell) -> tuple[LogLine, ...] | None:
         age = min(LONGEST, int(time.time() - since) + 1)
         sections = await _SCRIPT.run(shell, str(1000 * age), purpose=Purpose.POLL)
         journal = sections.get("journal", MISSING_SECTION)
@@ -117,7 +118,7 @@ def _fill(
     directory: Directory,
     gap: Gap,
     before: Ring,
-    journals: Mapping[str, Sequence[LoggedLine]],
+    journals: Mapping[str, Sequence[LogLine]],
     expected: ExpectedRing,
 ) -> tuple[RingEvent, ...]:
     assert gap.ended is not None

@@ -17,7 +17,7 @@ from corotui.monitor.events.kinds import EventKind, EventSource
 from corotui.monitor.events.tracker import ChangeTracker
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.membership import merge_views
-from corotui.monitor.model import LoggedLine, NodeView, Ring, RingEvent
+from corotui.monitor.model import NodeView, Ring, RingEvent
 
 _SETTLED: Final = 1.5
 """Log lines that are less than this many seconds apart are replayed as one group."""
@@ -55,7 +55,7 @@ class _Step:
 
 
 def replay(
-    before: Ring, journals: Mapping[str, Iterable[LoggedLine]], expected: ExpectedRing, until: float
+    before: Ring, journals: Mapping[str, Iterable[LogLine]], expected: ExpectedRing, until: float
 ) -> tuple[tuple[RingEvent, ...], Ring]:
     """Replay the journals up to the time `until`, and return the events and the resulting cluster state.
 
@@ -113,7 +113,7 @@ def _stopped(view: NodeView) -> NodeView:
     return replace(view, running=False, members=(), quorate=False, ring_id="", rings_formed=0)
 
 
-def _parsed(lines: Iterable[LoggedLine]) -> list[LogEvent]:
+def _parsed(lines: Iterable[LogLine]) -> list[LogEvent]:
     own = (line for line in lines if line.program in ("corosync", "systemd"))
     events = parse_events(LogLine(line.at, line.node, line.program, line.text) for line in own)
     return [event for event in events if event.kind in REPLAYED_KINDS]

@@ -212,8 +212,8 @@ device_certificate() {
 }
 device_log() {
     [ -d /run/systemd/system ] || return 127
-    [ "$journal_state" != failed ] || return 125
-    output_of --version 5 journalctl -q --no-pager -o short-iso --since -30min _SYSTEMD_UNIT=corosync-qdevice.service |
+    [ "${journal_state:-}" != failed ] || return 125
+    checked_entries 5 --since -30min _SYSTEMD_UNIT=corosync-qdevice.service |
         tail -n 80
 }
 # Every distribution that ships corosync has bash, which can open a TCP connection.

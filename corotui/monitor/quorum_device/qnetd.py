@@ -30,7 +30,7 @@ SCRIPT = FramedScript(
     rf"""
 user=$(answer_of 3 systemctl show corosync-qnetd.service -p User | sed 's/^User=//')
 journal() {{
-    output_of --version 5 journalctl -q --no-pager -o short-iso -n {_MAX_JOURNAL_LINES} -u corosync-qnetd.service
+    checked_entries 5 -n {_MAX_JOURNAL_LINES} -u corosync-qnetd.service
 }}
 # Root can read a database that the daemon's user cannot.
 certificate() {{

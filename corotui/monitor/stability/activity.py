@@ -13,9 +13,9 @@ from corotui.cluster.phrasing import excerpt
 from corotui.cluster.redaction import REDACTED
 from corotui.cluster.text import parse_int
 from corotui.errors import CorotuiError
+from corotui.logs.journal import parse_journal
+from corotui.logs.model import LogLine
 from corotui.logs.sudo_commands import without_secrets
-from corotui.monitor.journal_lines import parse_journal
-from corotui.monitor.model import LoggedLine
 from corotui.monitor.stability.observation import Observation, ObservationKind
 from corotui.monitor.stability.readings import highest_load
 from corotui.past.periods import Period
@@ -75,12 +75,12 @@ async def read_activity(
 
 def parse_activity(node: str, sections: Mapping[str, OutputSection], stall: Period) -> list[Observation]:
     """Return the observations in the script's output, the jobs that began last first. Pure, and never raises."""
-    cron = parse_journal(node, text_seen(sections, "cron"), ahead=0.0)
+    cron = parse_journal(node, text_seen(sections, "cron"))
     jobs = [*_units(node, text_seen(sections, "units"), stall), *_cron_jobs(cron, stall)]
     jobs.sort(key=lambda job: (job.at > stall.since + 1, -job.at))
     found = [
         *jobs[:_MAX_JOBS],
-        *_gap(parse_journal(node, text_seen(sections, "middle"), ahead=0.0), stall),
+        *_gap(parse_journal(node, text_seen(sections, "middle")), stall),
         *_sysstat(node, text_seen(sections, "sysstat"), stall),
     ]
     if not sections.get("units", MISSING_SECTION).is_complete:
@@ -101,7 +101,7 @@ def _units(node: str, text: str, stall: Period) -> Iterator[Observation]:
     """A unit is a job while it is starting. Daemons log "Starting" too, and then "Started"; simple units only that."""
     records = [words for words in map(str.split, bounded_lines(text)) if len(words) >= 4 and parse_int(words[0])]
     running: dict[str, tuple[float, bool]] = {}  # when each unit began, and whether it is still starting
-    for stamp, boot, message, unit, *first_word in reversed(records):
+    for stamp, boot, message, unit, *words in reversed(records):
         at = int(stamp) / 1e6
         if boot != records[0][1]:
             continue
@@ -109,7 +109,7 @@ def _units(node: str, text: str, stall: Period) -> Iterator[Observation]:
             running = {name: state for name, state in running.items() if state[1]}
         elif message == _STARTING:
             running[unit] = (at, True)
-        elif message == _STARTED and unit not in running and first_word == ["Started"]:
+        elif message == _STARTED and unit not in running and words[:1] == ["Started"]:
             running[unit] = (at, False)
         elif at < stall.since:
             running.pop(unit, None)
@@ -118,10 +118,10 @@ def _units(node: str, text: str, stall: Period) -> Iterator[Observation]:
             yield Observation(ObservationKind.JOB, node, at, excerpt(unit, _MAX_QUOTE), max(0.0, stall.until - at))
 
 
-def _cron_jobs(lines: Sequence[LoggedLine], stall: Period) -> Iterator[Observation]:
+def _cron_jobs(lines: Sequence[LogLine], stall: Period) -> Iterator[Observation]:
     """Debian's cron ends the session of the job's parent process. cronie repeats the command in CMDEND."""
     sessions: list[int | None] = []
-    jobs: list[tuple[LoggedLine, str, int | None]] = []
+    jobs: list[tuple[LogLine, str, int | None]] = []
     logs_ends = False
     for line in lines:
         command = _CRON_COMMAND.fullmatch(line.text)
@@ -147,7 +147,7 @@ def _cron_jobs(lines: Sequence[LoggedLine], stall: Period) -> Iterator[Observati
             yield Observation(ObservationKind.CRON_START, line.node, line.at, subject, seconds)
 
 
-def _gap(lines: Sequence[LoggedLine], stall: Period) -> Iterator[Observation]:
+def _gap(lines: Sequence[LogLine], stall: Period) -> Iterator[Observation]:
     """The lines are those before the middle of the stall, and one after it."""
     if len(lines) < 2:
         return

@@ -4,35 +4,24 @@ export TZ=UTC
 
 # The newest changes of units, as "TIME BOOT MESSAGE_ID UNIT FIRST_WORD". The IDs are from systemd's catalog.
 units() {
-    newest_first 3000 limit 5 journalctl -q --no-pager -o export --since="@$((since - 86400))" \
-        --until="@$((until + 1))" _PID=1 \
+    journal_fields "__REALTIME_TIMESTAMP _BOOT_ID MESSAGE_ID UNIT MESSAGE" newest_first 3000 journal_entries 5 \
+        --since="@$((since - 86400))" --until="@$((until + 1))" _PID=1 \
         MESSAGE_ID=7d4958e842da4a758f6c1cdc7b36dcc5 MESSAGE_ID=39f53479d3a045ac8e11786248231fbf \
         MESSAGE_ID=be02cf6855d2428ba40df7e9d022f03d MESSAGE_ID=7ad2d189f7e94e70a38c781354912448 \
         MESSAGE_ID=d9b373ed55a64feb8242e02dbe79a49c MESSAGE_ID=9d1aaa27d60140bd96365438aad20286 \
-        MESSAGE_ID=b07a249cd024414a82dd00cd181378ff | awk -F= '
-        function flush() {
-            if (at != "") print at, boot, id, (unit == "" ? "-" : unit), word
-            at = unit = word = ""
-        }
-        $1 == "__CURSOR" { flush() }
-        $1 == "__REALTIME_TIMESTAMP" { at = $2 }
-        $1 == "_BOOT_ID" { boot = $2 }
-        $1 == "MESSAGE_ID" { id = $2 }
-        $1 == "UNIT" { unit = $2 }
-        $1 == "MESSAGE" { split($2, words, " "); word = words[1] }
-        END { flush() }'
+        MESSAGE_ID=b07a249cd024414a82dd00cd181378ff | cut -d ' ' -f 1-5
 }
 
 cron_lines() {
-    newest_entries 1000 limit 5 journalctl -q --no-pager -o "$form" --since="@$((since - 21600))" \
+    newest_entries 1000 journal_entries 5 -o "$form" --since="@$((since - 21600))" \
         --until="@$((until + 1))" SYSLOG_IDENTIFIER=CRON SYSLOG_IDENTIFIER=CROND SYSLOG_IDENTIFIER=crond _UID=0 |
         cut -c 1-400
 }
 
 around_middle() {
     middle=$(((since + until + 1) / 2))
-    newest_entries 40 limit 5 journalctl -q --no-pager -o "$form" --until="@$middle" | cut -c 1-400
-    limit 5 journalctl -q --no-pager -o "$form" --since="@$middle" | head -n 1 | cut -c 1-400
+    newest_entries 40 journal_entries 5 -o "$form" --until="@$middle" | cut -c 1-400
+    journal_entries 5 -o "$form" --since="@$middle" | head -n 1 | cut -c 1-400
 }
 
 # sysstat_between SINCE UNTIL: print the samples in the file of that day, with local times. `-q ALL` needs sysstat 12.3.

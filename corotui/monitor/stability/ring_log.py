@@ -10,16 +10,15 @@ from corotui.cluster.events import Purpose
 from corotui.cluster.gaps import Topic
 from corotui.cluster.text import lines_of, parse_int
 from corotui.errors import CorotuiError
+from corotui.logs.journal import parse_journal
 from corotui.logs.kinds import LogKind
-from corotui.logs.model import JOURNAL, LogEvent, LogLine
+from corotui.logs.model import LogEvent, LogLine
 from corotui.logs.parser import parse_events, phrases_of
-from corotui.monitor.journal_lines import parse_journal
-from corotui.monitor.model import LoggedLine
 from corotui.past.ring.lines import EXPLAINING_KINDS
 from corotui.past.ring.model import RECENT
 from corotui.past.ring.node_log import NodeLog
 from corotui.past.ring.restart_loops import DAEMON_KINDS
-from corotui.ssh.remote_script import JOURNAL_RESPONDS, RemoteScript, with_basics_check
+from corotui.ssh.remote_script import RemoteScript, with_basics_check
 from corotui.ssh.shell import Shell
 
 _KINDS = (
@@ -48,11 +47,11 @@ ring_log() (
     export TZ=UTC
     [ -d /run/systemd/system ] || exit 0
     form=$(precise_form)
-    first=$(limit "$3" journalctl -q --no-pager -o "$form" _PID=1 | head -n 1)
+    first=$(journal_entries "$3" -o "$form" _PID=1 | head -n 1)
     [ -n "$first" ] || journal_responds
     printf 'first %s\n' "$first"
     {{
-        accepting 124 newest_first "$2" limit "$3" journalctl -q --no-pager -o "$form" --since="-$1s" \
+        accepting 124 newest_first "$2" journal_entries "$3" -o "$form" --since="-$1s" \
             SYSLOG_IDENTIFIER=corosync SYSLOG_IDENTIFIER=corotui _UID=0 \
             SYSLOG_IDENTIFIER=pacemaker-fenced SYSLOG_IDENTIFIER=stonith-ng \
             + MESSAGE_ID={_SUPPRESSED} MESSAGE_ID={_BOOTED} _TRANSPORT=driver \
@@ -75,11 +74,11 @@ ring_log() (
     case $? in
     2)
         printf 'ended '
-        accepting "any 124" limit 1 journalctl -q --no-pager -o "$form" -b -1 -n 1 2>/dev/null | head -n 1
+        accepting "any 124" journal_entries 1 -o "$form" -b -1 -n 1 2>/dev/null | head -n 1
         echo ;;
     0)
         printf 'older '
-        {{ accepting 124 limit 1 journalctl -q --no-pager -o "$form" -r SYSLOG_IDENTIFIER=corosync _UID=0 ||
+        {{ accepting 124 journal_entries 1 -o "$form" -r SYSLOG_IDENTIFIER=corosync _UID=0 ||
             echo failed; }} | grep -m 1 -e 'new membership' -e '^failed$' || date -r /run/corosync.pid +%s 2>/dev/null
         echo ;;
     esac
@@ -90,7 +89,7 @@ ring_log() (
 READ_RECENT = f"ring_log {RECENT:.0f} {' '.join(_RECENT_LIMITS)}"
 """The call of `RING_LOG_FUNCTION` for the last hour. `parse_ring_log` reads its output."""
 _SCRIPT = RemoteScript(
-    with_basics_check(f'{JOURNAL_RESPONDS}{RING_LOG_FUNCTION}ring_log "$2" "$3" "$4"\n'),
+    with_basics_check(f'{RING_LOG_FUNCTION}ring_log "$2" "$3" "$4"\n'),
     name="ring-log",
     reuse_shell=True,
 )
@@ -112,17 +111,17 @@ def parse_ring_log(node: str, text: str, age: float, began: float, ended: float)
     marked = {word: rest for word, _, rest in (line.partition(" ") for line in lines_of(text))}
     clock = re.fullmatch(r"(\d{1,12}(?:\.\d{1,9})?)\S* (\d{1,12}(?:\.\d+)?)", marked.get("clock", ""), re.ASCII)
     # A user without access to the journal sees no line of systemd.
-    first = parse_journal(node, marked.get("first", ""), ahead=0.0)
-    cut = parse_journal(node, marked.get("cut", ""), ahead=0.0)
+    first = parse_journal(node, marked.get("first", ""))
+    cut = parse_journal(node, marked.get("cut", ""))
     if clock is None or not first or not (cut or "complete" in marked):
         return None
     now = float(clock[1])
     # The times of synchronized clocks are more exact than this estimate.
     ahead = 0.0 if began - 0.5 <= now <= ended + 0.5 else now - ended
     since = max(now - age, *(line.at for line in (*first, *cut)))
-    lines = sorted(parse_journal(node, text, ahead=0.0), key=lambda line: line.at)
+    lines = sorted(parse_journal(node, text), key=lambda line: line.at)
     events = tuple(replace(event, clock_offset=ahead) for event in _distinct_events(lines))
-    older = _distinct_events(parse_journal(node, marked.get("older", ""), ahead=0.0))
+    older = _distinct_events(parse_journal(node, marked.get("older", "")))
     started_at = parse_int(marked.get("older"))
     ended_with = parse_journal(node, marked.get("ended", ""), ahead=ahead)
     was_reset = bool(ended_with) and ended_with[0].text != _SHUT_DOWN
@@ -141,7 +140,7 @@ def parse_ring_log(node: str, text: str, age: float, began: float, ended: float)
     )
 
 
-def journal_log(node: str, lines: Sequence[LoggedLine], until: float, ahead: float) -> NodeLog | None:
+def journal_log(node: str, lines: Sequence[LogLine], until: float, ahead: float) -> NodeLog | None:
     """Return the log that the newest lines of a journal give, or None without a line. Their times are the node's."""
     if not lines:
         return None
@@ -149,22 +148,16 @@ def journal_log(node: str, lines: Sequence[LoggedLine], until: float, ahead: flo
     return NodeLog(node, lines[0].at - ahead, until, events, ahead=ahead)
 
 
-def _parsed(lines: Iterable[LoggedLine]) -> Iterable[LogEvent]:
-    return parse_events(
-        LogLine(line.at, line.node, line.program, line.text, line.pid, source=JOURNAL) for line in lines
-    )
-
-
-def _daemon_events(lines: Iterable[LoggedLine]) -> list[LogEvent]:
-    events = _parsed(line for line in lines if line.program in ("systemd", "corotui"))
+def _daemon_events(lines: Iterable[LogLine]) -> list[LogEvent]:
+    events = parse_events(line for line in lines if line.program in ("systemd", "corotui"))
     return [event for event in events if event.kind in DAEMON_KINDS]
 
 
-def _distinct_events(lines: Iterable[LoggedLine]) -> list[LogEvent]:
+def _distinct_events(lines: Iterable[LogLine]) -> list[LogEvent]:
     """Return the events without the journal's copies, and without the start that `corosync -t` logs."""
     seen: dict[object, float] = {}
     events = []
-    for event in _parsed(lines):
+    for event in parse_events(lines):
         key = (event.kind, event.node_id, event.link, event.ring, event.target, event.client)
         if event.kind is LogKind.UNIT_DIED and event.unit != _UNIT:
             continue

@@ -1,4 +1,4 @@
-# The processes, units and journals of the cluster's daemons.
+# The processes and units of the cluster's daemons.
 
 # daemon_pids NAME: print the PIDs of this node's daemon NAME, one per line. Any user can give a process that name, so a
 # process only counts if it runs as root from an executable with that name (followed by "(deleted)" after an upgrade).
@@ -45,44 +45,6 @@ while_running() {
         return 1
     fi
     return "$1"
-}
-
-# corosync_journal COMMAND...: run a journalctl command for the messages from corosync.service, from systemd about that
-# unit, and from a corosync that root started manually. Fields that start with _ are set by journald; all others are set
-# by the process that logs the message (systemd.journal-fields(7)).
-corosync_journal() {
-    "$@" _SYSTEMD_UNIT=corosync.service + UNIT=corosync.service _PID=1 + SYSLOG_IDENTIFIER=corosync _UID=0
-}
-
-# newest_first COUNT COMMAND...: run a journalctl command for its newest COUNT entries, and print them newest first.
-# Together with --since, -n alone selects the oldest entries in some versions of systemd, such as 252. Without --until,
-# -r -n skips the newest entries in others, such as 219 and 239 (systemd issue 1596). The clock may have been set back.
-newest_first() {
-    entry_count=$1
-    shift
-    case " $* " in *" --until="*) ;; *) set -- "$@" --until=+1d ;; esac
-    "$@" -r -n "$entry_count"
-}
-
-# newest_entries COUNT COMMAND...: the same entries, oldest first.
-newest_entries() { newest_first "$@" | tac; }
-
-# precise_form: print the output format of journalctl that has exact times. systemd 219 (RHEL 7) has no short-unix. Its
-# short-precise has no year and no zone, so run journalctl with TZ=UTC.
-precise_form() {
-    if trying limit 2 journalctl -o short-unix --version >/dev/null; then echo short-unix; else echo short-precise; fi
-}
-
-# recent_log MS FORM [UNTIL]: print the `corosync_journal` messages from MS to UNTIL milliseconds ago, formatted by
-# `journalctl -o FORM`. The times are relative because the node's clock may differ from the operator's. Without a
-# journal, print all corosync lines from syslog. `most_lines`, if set, limits the output to the newest journal lines.
-recent_log() {
-    if [ -d /run/systemd/system ]; then
-        ${most_lines:+newest_entries "$most_lines"} corosync_journal limit 8 journalctl -q --no-pager -o "$2" \
-            --since="-$1ms" --until="-${3:-0}ms"
-    else
-        grep -sh corosync /var/log/messages /var/log/syslog
-    fi
 }
 
 # service_state: print the systemd properties of the corosync service, and of Pacemaker if it has ever run. On SysV,

@@ -100,7 +100,7 @@ pmxcfs_copy() {
 # journal shows this: reads, .members and corosync-cpgtool all look healthy while writes hang (pve-cluster 9.1, dfsm.c).
 pmxcfs_sync() {
     local line now
-    line=$(output_of --version 3 journalctl -q -b -n 1 -o short-unix _SYSTEMD_UNIT=pve-cluster.service \
+    line=$(checked_entries 3 -b -n 1 -o short-unix _SYSTEMD_UNIT=pve-cluster.service \
         'MESSAGE=[dcdb] notice: starting data syncronisation' 'MESSAGE=[dcdb] notice: starting data synchronisation' \
         'MESSAGE=[dcdb] notice: starting data synchronization' 'MESSAGE=[dcdb] notice: all data is up to date' \
         'MESSAGE=[dcdb] crit: serious internal error - stop cluster connection' 2>/dev/null) || return 0

@@ -232,7 +232,7 @@ class ResourceConfig:
 
     @property
     def log_arguments(self) -> tuple[str, str, str]:
-        """The last three arguments of `resource_log` in ssh/functions/failure_logs.sh."""
+        """The last three arguments of `resource_log` in logs/functions/failure_logs.sh."""
         return self.unit, self.program, "\n".join((*self.paths, *traits_of(self.agent).default_logs))
 
     @property

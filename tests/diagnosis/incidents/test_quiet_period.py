@@ -17,18 +17,18 @@ from tests.support.fake_shell import FakeShell, Reply
 
 RECORDINGS = Path(__file__).parents[2] / "fixtures" / "incidents"
 END = "end of the journal"
-BOOT = "100.000000 a systemd-journald[9]: Journal started"
-JOINED = "200.000000 a corosync[5]:   [TOTEM ] A new membership (1.9) was formed. Members joined: 2 3"
-PROBE = "210.000000 a pacemaker-controld[7]:  notice: Result of probe operation for web on a: not running"
-STARTED = "211.000000 a pacemaker-controld[7]:  notice: Result of start operation for web on a: ok"
-STOPPING = "300.000000 a systemd[1]: Stopping corosync.service - Corosync Cluster Engine..."
+BOOT = "0000000100.000000 a systemd-journald[9]: Journal started"
+JOINED = "0000000200.000000 a corosync[5]:   [TOTEM ] A new membership (1.9) was formed. Members joined: 2 3"
+PROBE = "0000000210.000000 a pacemaker-controld[7]:  notice: Result of probe operation for web on a: not running"
+STARTED = "0000000211.000000 a pacemaker-controld[7]:  notice: Result of start operation for web on a: ok"
+STOPPING = "0000000300.000000 a systemd[1]: Stopping corosync.service - Corosync Cluster Engine..."
 FAILURES = (
-    "300.000000 a corosync[5]:   [TOTEM ] A new membership (1.d) was formed. Members left: 3",
-    "300.000000 a corosync[5]:   [TOTEM ] A processor failed, forming new configuration.",
-    "300.000000 a pacemaker-controld[7]:  notice: Result of monitor operation for web on a: not running",
-    "300.000000 a pacemaker-controld[7]:  notice: Result of probe operation for web on a: not running",
-    "300.000000 a systemd[1]: corosync.service: Main process exited, code=killed, status=9/KILL",
-    "300.000000 a systemd-journald[9]: Journal started",
+    "0000000300.000000 a corosync[5]:   [TOTEM ] A new membership (1.d) was formed. Members left: 3",
+    "0000000300.000000 a corosync[5]:   [TOTEM ] A processor failed, forming new configuration.",
+    "0000000300.000000 a pacemaker-controld[7]:  notice: Result of monitor operation for web on a: not running",
+    "0000000300.000000 a pacemaker-controld[7]:  notice: Result of probe operation for web on a: not running",
+    "0000000300.000000 a systemd[1]: corosync.service: Main process exited, code=killed, status=9/KILL",
+    "0000000300.000000 a systemd-journald[9]: Journal started",
 )
 
 

@@ -13,7 +13,7 @@ from corotui.diagnosis.log_context.own_checks import without_own_checks
 from corotui.diagnosis.log_context.result import LogExcerpt
 from corotui.diagnosis.log_context.selection import most_telling, without_bursts
 from corotui.diagnosis.log_context.text import describe_line
-from corotui.monitor.model import LoggedLine
+from corotui.logs.model import LogLine
 from corotui.monitor.services.check_result import CheckOutcome, ServiceCheckResult
 from corotui.stack.pacemaker.resource_config import ResourceConfig
 
@@ -25,7 +25,7 @@ WORDS = ["red", "green", "blue", "black", "white", "grey", "pink", "brown"]
 
 
 def line(seconds, text, node="ash", program="orders"):
-    return LoggedLine(AT + seconds, node, text, program)
+    return LogLine(AT + seconds, node, program, text)
 
 
 def new_lines(*lines, focus=FOCUS):

@@ -15,7 +15,7 @@ from corotui.diagnosis.log_context.novelty import NewLine
 from corotui.diagnosis.log_context.result import LogExcerpt, OmissionKind
 from corotui.diagnosis.log_context.text import for_report
 from corotui.errors import FileError
-from corotui.monitor.model import LoggedLine
+from corotui.logs.model import LogLine
 from tests.support.command_line import CommandLine
 from tests.support.incident_logs import START
 
@@ -92,7 +92,7 @@ def test_report_of_an_incident_has_the_new_lines(run, tmp_path, name):
 
 
 def excerpt_of(count: int) -> LogExcerpt:
-    lines = [NewLine(LoggedLine(START + n, "a", f"<b>line</b> {n}", f"job{n}"), 2, ("b",)) for n in range(count)]
+    lines = [NewLine(LogLine(START + n, "a", f"job{n}", f"<b>line</b> {n}"), 2, ("b",)) for n in range(count)]
     return LogExcerpt(LogFocus("shop", at=START), lasting(START - 120, START + 60), tuple(lines), 500)
 
 

@@ -19,10 +19,11 @@ from corotui.conf.host import parse_address
 from corotui.diagnosis.doctor.checks.files import SCHED_RR, list_changes
 from corotui.diagnosis.doctor.checks.shared import remedies
 from corotui.diagnosis.doctor.checks.shared.traffic import STATS, exited_recently
-from corotui.diagnosis.doctor.collect.context import DiagnosisContext, logged_at, summarise_conf_of
+from corotui.diagnosis.doctor.collect.context import DiagnosisContext, summarise_conf_of
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.errors import UNRESPONSIVE_ADVICE
 from corotui.logs.errors.conditions import without_ended
+from corotui.logs.journal import logged_at
 from corotui.logs.messages import start_reasons
 from corotui.logs.messages.explain import explain_line, find_message, last_line, matches_entry
 from corotui.logs.messages.start_reasons import Reason, match_reason

@@ -17,10 +17,11 @@ from corotui.diagnosis.doctor.checks.shared.logged_problems import (
     logged_problems,
     relevance,
 )
-from corotui.diagnosis.doctor.collect.context import DiagnosisContext, logged_at
+from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.parts import affected_nodes
 from corotui.logs.errors.last_errors import message_of
+from corotui.logs.journal import logged_at
 from corotui.logs.messages.clues import MessageReading, understand
 from corotui.logs.messages.dictionary import Message
 

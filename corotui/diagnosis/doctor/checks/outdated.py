@@ -8,9 +8,10 @@ from corotui.cluster.phrasing import format_datetime, format_list
 from corotui.conf.constants import AUTHKEY_PATH
 from corotui.conf.host import parse_address
 from corotui.diagnosis.doctor.checks.discarded_packets import KEY_NOT_LOADED, key_times, load_key_remedy
-from corotui.diagnosis.doctor.collect.context import DiagnosisContext, link_port, logged_at
+from corotui.diagnosis.doctor.collect.context import DiagnosisContext, link_port
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.diagnosis.doctor.collect.loaded_files import READ_AT_START
+from corotui.logs.journal import logged_at
 from corotui.logs.kinds import LogKind
 from corotui.logs.recognize import lines_of_kind
 

@@ -9,10 +9,11 @@ from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.phrasing import excerpt, format_age, format_list
 from corotui.conf.document import running_nodes
 from corotui.diagnosis.doctor.checks.shared.remedies import WAIT_FOR_PACEMAKER, enable_pacemaker
-from corotui.diagnosis.doctor.collect.context import DiagnosisContext, logged_at
+from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence, pacemaker_name
 from corotui.logs.errors.failure_logs import is_shutdown_request, resource_errors, unit_kind
 from corotui.logs.errors.last_errors import message_of
+from corotui.logs.journal import logged_at
 from corotui.logs.kinds import LogKind
 from corotui.logs.recognize import diagnostic_event, message_event
 from corotui.monitor.pacemaker_checks.codes import NOT_JOINED, STOPPED

@@ -9,9 +9,10 @@ from corotui.cluster.finding import Evidence, Finding, Remedy, Severity
 from corotui.cluster.limits import joined
 from corotui.cluster.subject import Part, Subject
 from corotui.conf.host import parse_address
-from corotui.diagnosis.doctor.collect.context import DiagnosisContext, addresses_of, logged_at
+from corotui.diagnosis.doctor.collect.context import DiagnosisContext, addresses_of
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.logs.errors.last_errors import last_errors
+from corotui.logs.journal import logged_at
 from corotui.logs.messages.explain import matches_entry
 from corotui.monitor.membership import DEVICE_NOT_VOTING
 from corotui.monitor.quorum_device.qdevice import NOT_CONNECTED, UNREACHABLE, VOTE_NOT_CAST, QdeviceReport, day

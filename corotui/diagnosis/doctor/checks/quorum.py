@@ -36,9 +36,10 @@ from corotui.diagnosis.doctor.checks.qnetd import with_host_state
 from corotui.diagnosis.doctor.checks.shared.remedies import reload_remedy
 from corotui.diagnosis.doctor.checks.shared.repetition import disturbed_by_node
 from corotui.diagnosis.doctor.checks.shared.traffic import exited_recently, is_accounted_for
-from corotui.diagnosis.doctor.collect.context import DiagnosisContext, logged_at
+from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.logs.errors.conditions import without_ended
+from corotui.logs.journal import logged_at
 from corotui.logs.kinds import LogKind
 from corotui.logs.messages.explain import last_line, matches_entry
 from corotui.logs.recognize import lines_of_kind

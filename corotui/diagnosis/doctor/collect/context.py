@@ -5,9 +5,8 @@ options set to their defaults and options that corosync does not read are ignore
 """
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import field, replace
-from datetime import datetime
 
 from corotui.classes import dataclass
 from corotui.cluster.finding import Finding, Severity
@@ -22,11 +21,11 @@ from corotui.conf.summary import ConfSummary, summarize
 from corotui.conf.version import Version, version_or_none
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence, pacemaker_name, resolved
 from corotui.diagnosis.doctor.parts import OF_RESOURCES, affected_nodes
-from corotui.logs.formats import parse_line
+from corotui.logs.journal import journal_lines
 from corotui.monitor.acknowledgement import NOTHING_ACKNOWLEDGED, Acknowledgement
 from corotui.monitor.expected import expected_ring
 from corotui.monitor.membership import merge_views
-from corotui.monitor.model import LoggedLine, Ring, RingEvent
+from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.pacemaker_checks.view import PacemakerView
 from corotui.monitor.running_conf import has_complete_cmap
 from corotui.monitor.stability.assessment import stability_of
@@ -264,15 +263,8 @@ def build_context(
 
 def _log_of_journal(node: NodeEvidence) -> NodeLog | None:
     """Older reports have only the journal's last lines, with whole seconds."""
-    lines = list(logged_lines(node.name, node.journal))
+    lines = list(journal_lines(node.name, node.journal))
     return journal_log(node.name, lines, node.view.taken_at, node.clock_offset)
-
-
-def logged_lines(node: str, journal: Sequence[str]) -> Iterator[LoggedLine]:
-    """Yield the lines of a journal in the form `short-iso`, with the times of the node's clock."""
-    for line in journal:
-        if (parsed := parse_line(line)) and (at := logged_at(line)):
-            yield LoggedLine(at, node, parsed.text, parsed.program, parsed.pid)
 
 
 def summarise_conf_of(data: bytes, node: NodeEvidence) -> ConfSummary:
@@ -333,14 +325,6 @@ def ssh_addresses(context: DiagnosisContext, node: NodeEvidence) -> set[IpAddres
 def link_port(context: DiagnosisContext, link: int) -> int:
     """Return the UDP port of a link in the reference configuration."""
     return context.reference_summary.ports.get(link, BASE_PORT + link)
-
-
-def logged_at(line: str) -> float:
-    """Return the Unix time of a journal line, or 0.0 if the line has no timestamp."""
-    try:
-        return datetime.fromisoformat(line.partition(" ")[0]).timestamp()
-    except ValueError:
-        return 0.0
 
 
 def choose_reference(

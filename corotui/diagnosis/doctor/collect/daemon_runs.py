@@ -16,15 +16,7 @@ from corotui.ssh.remote_script import MISSING_SECTION, OutputSection
 
 RUNS_SECTION = r"""
 # unit_lines MATCH...: print "TIME UNIT MESSAGE" for each entry. Before version 251, systemd's messages lack the unit.
-unit_lines() {
-    limit 5 journalctl -q --no-pager -b -o export "$@" | awk '
-        function finish() { if (at) print at, unit ? unit : "-", substr(text, 1, 300); at = unit = text = "" }
-        /^__CURSOR=/ { finish() }
-        /^__REALTIME_TIMESTAMP=/ { at = substr($0, 22, length($0) - 27) }
-        /^UNIT=/ { unit = substr($0, 6) }
-        /^MESSAGE=/ { text = substr($0, 9) }
-        END { finish() }'
-}
+unit_lines() { journal_fields "TIME UNIT MESSAGE" journal_entries 5 -b "$@"; }
 # tested_jobs: mark each job. Repeat a cron job as "removed" if no crontab has its command any longer. cron logs a
 # command without the part after "%", and without backslashes.
 tested_jobs() {

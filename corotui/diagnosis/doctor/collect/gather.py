@@ -42,7 +42,6 @@ from corotui.setup.network.probing.observe import SizeTrial, try_full_size
 from corotui.ssh.connections import wait_until_done_or_late
 from corotui.ssh.fanout import Shells, all_or_first_error, on_nodes
 from corotui.ssh.remote_script import (
-    JOURNAL_RESPONDS,
     MISSING_SECTION,
     RECENT_LOG,
     FramedScript,
@@ -362,7 +361,6 @@ logs() { log_of "$logfile" /var/log/corosync/corosync.log /var/log/cluster/coros
 
 SCRIPT = FramedScript(
     LOG_FUNCTIONS
-    + JOURNAL_RESPONDS
     + r"""
 # Read 30 minutes if corosync is running. Otherwise read 30 days, to include the last start attempt.
 journal() {
@@ -382,7 +380,7 @@ stack_log() {
         dlm_controld pmxcfs pve-ha-crm pve-ha-lrm watchdog-mux corosync-qnetd; do
         tags="$tags SYSLOG_IDENTIFIER=$tag"
     done
-    newest_entries 200 limit 5 journalctl -q --no-pager -o short-iso --since=-30min $tags $users $levels \
+    newest_entries 200 journal_entries 5 --since=-30min $tags $users $levels \
         + SYSLOG_IDENTIFIER=pacemaker-schedulerd $users + _TRANSPORT=kernel $levels
 }
 if_journal_responds() { journal_responds || return 125; "$@"; }

@@ -27,7 +27,6 @@ from corotui.patterns import regex
 from corotui.resets.values import parse_assignments
 from corotui.ssh.fanout import Shells, on_nodes
 from corotui.ssh.remote_script import (
-    JOURNAL_RESPONDS,
     MISSING_SECTION,
     FramedScript,
     OutputSection,
@@ -48,7 +47,7 @@ from corotui.stack.pacemaker.values import listed_devices
 from corotui.stack.replication.query import QUICK_LIMIT, with_replication
 
 SCRIPT = FramedScript(
-    JOURNAL_RESPONDS + read_script("corotui.diagnosis.doctor.collect", "pacemaker.sh"),
+    read_script("corotui.diagnosis.doctor.collect", "pacemaker.sh"),
     name="pacemaker-details",
     topic=Topic.PACEMAKER,
     seconds=45.0,

@@ -1,7 +1,7 @@
 # Answers the doctor's requests about Pacemaker. Each request is the name of a function and five arguments. Its answer is
 # the section with the request's number. Pacemaker's tools run only while its daemon is running as root.
 
-journal() { limit 8 journalctl -q --no-pager -o short-iso "$@"; }
+journal() { journal_entries 8 "$@"; }
 
 verify() { [ -z "$pacemaker_pids" ] || accepting any limit 15 crm_verify --live-check -V 2>&1 | head -n 100; }
 
@@ -166,9 +166,8 @@ daemons() {
     journal_responds || return 0
     # Only the last run of the service counts. An earlier run may have failed for a reason that is gone.
     run=$(limit 5 systemctl show pacemaker -p InvocationID | sed 's/.*=//')
-    [ -n "$run" ] || run=$(limit 8 journalctl -q -b -n 1 -o export _SYSTEMD_UNIT=pacemaker.service |
-        sed -n 's/^_SYSTEMD_INVOCATION_ID=//p')
-    if [ -n "$run" ]; then
+    [ -n "$run" ] || run=$(journal_fields _SYSTEMD_INVOCATION_ID journal -b -n 1 _SYSTEMD_UNIT=pacemaker.service)
+    if [ -n "${run#-}" ]; then
         run="_SYSTEMD_INVOCATION_ID=$run"
     else
         # systemd has invocation IDs since version 232.

@@ -15,10 +15,10 @@ from corotui.diagnosis.doctor.collect.gather import log_lines
 from corotui.errors import CommandTimeoutError
 from corotui.logs.errors.failure_logs import DAEMON_TAGS
 from corotui.ssh.fanout import NodeResults, Shells, on_nodes
-from corotui.ssh.remote_script import JOURNAL_RESPONDS, MISSING_SECTION, FramedScript, OutputSection, read_script
+from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection, read_script
 
 SCRIPT = FramedScript(
-    JOURNAL_RESPONDS + read_script("corotui.diagnosis.doctor.collect", "survey.sh"),
+    read_script("corotui.diagnosis.doctor.collect", "survey.sh"),
     name="survey",
     topic=Topic.LOGS,
     topics={"profile": Topic.COMPARISON},

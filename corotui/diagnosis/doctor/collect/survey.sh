@@ -22,15 +22,13 @@ last_run() {
     [ -d /run/systemd/system ] || return 127
     case $(accepting "3 4" answer_of 3 systemctl is-active "$1") in active | reloading) return 125 ;; esac
     journal_responds || return 125
-    entry=$(limit 5 journalctl -q -n 1 -o export "UNIT=$1.service" _PID=1)
-    last=$(echo "$entry" | sed -n 's/^__REALTIME_TIMESTAMP=//p')
+    entry=$(journal_fields "TIME _BOOT_ID" journal_entries 5 -n 1 "UNIT=$1.service" _PID=1)
+    last=${entry% *}
     [ -n "$last" ] || return 125
-    last=${last%??????}
     since=$((last - 60))
     # A fenced node is back within that minute, and the errors of its previous boot may no longer apply.
-    booted=$(limit 5 journalctl -q -o export "$(echo "$entry" | grep -a -m 1 '^_BOOT_ID=')" |
-        sed -n '/^__REALTIME_TIMESTAMP=/{s/.*=//p;q;}')
-    [ -z "$booted" ] || [ "${booted%??????}" -le "$since" ] || since=${booted%??????}
+    booted=$(journal_fields TIME journal_entries 5 "_BOOT_ID=${entry#* }" | head -n 1)
+    [ -z "$booted" ] || [ "$booted" -le "$since" ] || since=$booted
     daemon_log "$since" $((last + 2)) "$1" "$2"
 }
 

@@ -9,12 +9,12 @@ from corotui.cluster.phrasing import format_clock
 from corotui.cluster.text import parse_int
 from corotui.diagnosis.doctor.assess.grouping import group_by_cause
 from corotui.diagnosis.doctor.assess.incidents import incident_finding
-from corotui.diagnosis.doctor.collect.context import logged_lines
 from corotui.diagnosis.doctor.saved.archive_findings import logged_finding
 from corotui.diagnosis.incidents.cluster_events import fenced_departures
 from corotui.diagnosis.incidents.model import Incident
 from corotui.diagnosis.incidents.selection import nearest
 from corotui.logs.errors.summary import LoggedMessage, summarize_log
+from corotui.logs.journal import journal_lines
 from corotui.logs.messages.explain import explain_line
 from corotui.monitor.events.from_logs import LoggedEvents
 from corotui.monitor.events.kinds import FROM_LOGS, EventKind, EventSource
@@ -117,7 +117,7 @@ def _replayed(logs: Mapping[str, Sequence[str]], names: Mapping[int, str]) -> Se
         for number, name in names.items()
     ]
     expected = ExpectedRing(members, names)
-    lines = {node: list(logged_lines(node, log)) for node, log in logs.items()}
+    lines = {node: list(journal_lines(node, log)) for node, log in logs.items()}
     return replay(merge_views(views, expected), lines, expected, float("inf"))[0]
 
 

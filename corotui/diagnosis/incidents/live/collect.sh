@@ -81,7 +81,8 @@ thin_out() {
 
 read_journal() (
     export TZ=UTC
-    limit 100 journalctl --no-pager -o "$form" --since="-${age}s" $matches || echo failed >&4
+    marks_boots=yes
+    journal_entries 100 -o "$form" --since="-${age}s" $matches || echo failed >&4
 )
 
 read_files=yes has_journal=
@@ -90,23 +91,22 @@ if [ -d /run/systemd/system ]; then
     part journal-check
     # A user without access to the journal gets an error or nothing, which has its own explanation.
     if [ "$uid" = 0 ]; then
-        answer_of 10 journalctl -q --no-pager -n 1
+        journal_responds 10
     else
-        accepting any limit 10 journalctl -q --no-pager -n 1
+        accepting any journal_entries 10 -n 1
         [ $? != 124 ]
     fi >/dev/null 2>&1 && has_journal=yes
     [ -n "$has_journal" ] || part failed
 fi
 if [ -n "$has_journal" ]; then
     part boots
-    # Some versions ignore --utc in this listing.
-    boots=$(export TZ=UTC; accepting any limit 60 journalctl --list-boots --no-pager)
+    boots=$(journal_boots 60)
     printf '%s\n' "$boots"
     # Any user can log with any tag, so accept the daemons' tags only from root and from Pacemaker's user.
     users="_UID=0 _UID=$(user_id hacluster)"
     matches="$(printf 'SYSLOG_IDENTIFIER=%s ' "$@") $users + _TRANSPORT=kernel + SYSLOG_IDENTIFIER=sudo"
     # Resource agents log with the tag AGENT(RESOURCE). Most of their lines have the priority info or debug.
-    agents=$(accepting any limit 20 journalctl -F SYSLOG_IDENTIFIER |
+    agents=$(journal_tags 20 |
         sed -n 's/^[A-Za-z0-9_.-]\{1,64\}([A-Za-z0-9_.:@-]\{1,128\})$/SYSLOG_IDENTIFIER=&/p' | head -n 1000)
     [ -z "$agents" ] || matches="$matches + $agents $users $(printf 'PRIORITY=%s ' 0 1 2 3 4 5)"
     form=$(precise_form)
@@ -122,7 +122,7 @@ if [ -n "$has_journal" ]; then
         installed=$(date +%s -r /etc/machine-id)
         if [ "$oldest" -le $(($(date +%s) - age)) ] || [ "$oldest" -le $((installed + 86400)) ]; then
             # With "to_syslog: no", corosync's lines are only in its own file.
-            [ -z "$(limit 10 journalctl -q -n 1 SYSLOG_IDENTIFIER=corosync)" ] || read_files=
+            [ -z "$(journal_entries 10 -n 1 SYSLOG_IDENTIFIER=corosync)" ] || read_files=
         fi
     else
         part volatile
@@ -191,7 +191,7 @@ own_client() {
 # corotui's own logins are not an operator's. They come from this address, and have no terminal.
 part logins
 {
-    [ -z "$has_journal" ] || newest_entries 3000 limit 3 journalctl -q --no-pager -o short-iso --since="-${age}s" \
+    [ -z "$has_journal" ] || newest_entries 3000 journal_entries 3 --since="-${age}s" \
         _UID=0 _COMM=sshd _COMM=sshd-session |
         grep -F ': Accepted ' | grep -vF " from $(own_client) " | tail -n 200
     accepting "any 127" limit 2 last -w -n 100 --time-format iso

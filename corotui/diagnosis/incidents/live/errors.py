@@ -1,7 +1,7 @@
 """Read the errors before the triggers of incidents on the nodes, from any program and from the resources' log files."""
 
 import asyncio
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
@@ -22,20 +22,18 @@ from corotui.diagnosis.incidents.background import (
 from corotui.diagnosis.incidents.model import Incident, IncidentReport, Unknown, UnknownKind
 from corotui.errors import CorotuiError
 from corotui.logs.errors.failure_logs import DAEMON_TAGS, daemon_errors, resource_errors
-from corotui.logs.formats import parse_line
-from corotui.logs.model import JOURNAL, LogLine
+from corotui.logs.journal import parse_journal
 from corotui.past.index import EventIndex
 from corotui.past.resources import waited_seconds
 from corotui.ssh.fanout import Shells
-from corotui.ssh.remote_script import JOURNAL_RESPONDS, MISSING_SECTION, FramedScript, OutputSection
+from corotui.ssh.remote_script import MISSING_SECTION, FramedScript, OutputSection
 from corotui.stack.pacemaker.query import fetch_cib
 from corotui.stack.pacemaker.resource_config import ResourceConfig
 
 _ROUNDING = 2.0  # seconds
 _MAX_WAITING_NODES = 3  # more nodes add little to show that an error is shared
 _SCRIPT = FramedScript(
-    JOURNAL_RESPONDS
-    + """\
+    """\
 read_lines() {
     journal_responds
     case $1 in daemon_log | resource_log | service_log) "$@" ;; esac
@@ -113,7 +111,8 @@ async def _complete(
         failed_at = trigger.at + index.clocks.at(trigger.node, trigger.at)
         quotes = resource_errors(lines, is_unit=bool(config.unit), failed_at=failed_at)
     errors = [*(quoted_error(quote, trigger.node, trigger.at) for quote in quotes), *incident.errors]
-    errors += bystander_errors(index, incident, (line for node, output in by_node for line in _lines(node, output)))
+    others = [line for node, output in by_node for line in parse_journal(node, output.text)]
+    errors += bystander_errors(index, incident, others)
     return with_background(index, incident, report.changes, errors, () if daemon else config.names)
 
 
@@ -128,9 +127,3 @@ async def _read_services(shells: Shells, node: str, since: float, until: float) 
     """Return the lines of all services during a wait, and earlier ones that show which errors are routine."""
     times = (since, until, since - ROUTINE_PERIOD, since - UNNOTICED)
     return await _read(shells, node, "service_log", *(f"{at:.0f}" for at in times))
-
-
-def _lines(node: str, output: OutputSection) -> Iterator[LogLine]:
-    for line in filter(None, map(parse_line, lines_of(output.text))):
-        if line.stamp.exact is not None:
-            yield LogLine(line.stamp.exact, node, line.program, line.text, line.pid, source=JOURNAL)

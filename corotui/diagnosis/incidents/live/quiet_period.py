@@ -9,10 +9,10 @@ from collections.abc import Sequence
 from corotui.cluster.commands import command
 from corotui.cluster.text import lines_of
 from corotui.errors import CorotuiError
+from corotui.logs.journal import parse_journal
 from corotui.logs.kinds import LogKind
-from corotui.logs.model import JOURNAL, LogEvent, LogLine
+from corotui.logs.model import LogEvent
 from corotui.logs.parser import PROGRAMS, parse_events, phrases_of
-from corotui.monitor.journal_lines import parse_journal
 from corotui.past.episodes.signals import SIGNAL_KINDS, Signal, signal_of
 from corotui.past.resources import FAILURE_KINDS, new_failures, resource_types
 from corotui.ssh.fanout import Shells, on_nodes
@@ -40,12 +40,12 @@ for file in /var/log/journal/*/*.journal; do break; done
 [ -e "$file" ] || ! grep -qs '^PCMK_logfacility=.*none' /etc/default/pacemaker /etc/sysconfig/pacemaker || exit 1
 if [ -e "$file" ] && [ -n "$(limit 2 find /etc/machine-id -mmin "-$((age / 60))")" ]; then
     echo {_NEW_MACHINE}
-elif [ -n "$(limit 2 journalctl -q --no-pager -n 1 --until="-${{age}}s")" ]; then
+elif [ -n "$(journal_entries 2 -n 1 --until="-${{age}}s")" ]; then
     echo {_OLDER_LINES}
 else
     exit 1
 fi
-{{ limit 5 journalctl -q --no-pager -o short-unix --since="-${{age}}s" $matches && echo "{_END}"; }} |
+{{ journal_entries 5 -o short-unix --since="-${{age}}s" $matches && echo "{_END}"; }} |
     grep -aF -e "$phrases"
 """,
     timeout=8.0,
@@ -77,13 +77,12 @@ def shows_quiet_period(node: str, output: str) -> bool:
     texts = lines_of(output)
     if len(texts) < 2 or texts[0] not in (_NEW_MACHINE, _OLDER_LINES) or texts[-1] != _END:
         return False
-    lines = parse_journal(node, output, ahead=0.0)
+    lines = parse_journal(node, output)
     boots = sum(line.text == _BOOT for line in lines)
     first_boots = 1 if texts[0] == _NEW_MACHINE else 0
     if boots != first_boots:
         return False
-    events = parse_events(LogLine(line.at, node, line.program, line.text, line.pid, source=JOURNAL) for line in lines)
-    return not may_show_failure(events)
+    return not may_show_failure(parse_events(lines))
 
 
 def may_show_failure(events: Sequence[LogEvent]) -> bool:

@@ -3,12 +3,12 @@
 from collections.abc import Iterator, Sequence
 
 from corotui.classes import dataclass
-from corotui.diagnosis.doctor.collect.context import logged_at
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
 from corotui.logs.errors.conditions import without_ended
 from corotui.logs.errors.error_rating import rate
 from corotui.logs.errors.quotes import Gravity
 from corotui.logs.formats import parse_line
+from corotui.logs.journal import logged_at
 from corotui.logs.messages.dictionary import ExplainedMessage, Message
 from corotui.logs.messages.scope import explain_logged
 from corotui.memory import line_cache

@@ -7,8 +7,9 @@ from corotui.classes import dataclass
 from corotui.cluster.finding import Evidence, Severity
 from corotui.cluster.phrasing import format_list
 from corotui.cluster.subject import Part, Subject, subjects_on
-from corotui.diagnosis.doctor.collect.context import DiagnosisContext, logged_at
+from corotui.diagnosis.doctor.collect.context import DiagnosisContext
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
+from corotui.logs.journal import logged_at
 from corotui.logs.kinds import LogKind
 from corotui.logs.recognize import lines_of_kind
 from corotui.past.ring.model import LinkEnds

@@ -1,12 +1,4 @@
-# The lines before a failure, for logs/failure_logs.py. SINCE and UNTIL are Unix times.
-
-# journal_between COUNT SINCE UNTIL MATCH...: print the newest entries of a period.
-journal_between() {
-    local count since until
-    count=$1 since=$2 until=$3
-    shift 3
-    newest_entries "$count" limit 8 journalctl -q --no-pager -o short-iso --since="@$since" --until="@$until" "$@"
-}
+# The lines before a failure, for errors/failure_logs.py. SINCE and UNTIL are Unix times.
 
 # kernel_log SINCE UNTIL: print the kernel's warnings and errors, and what SELinux and AppArmor have denied.
 kernel_log() {
@@ -52,8 +44,11 @@ unit_log() {
     user=$(printf '%s\n' "$settings" | sed -n 's/^User=//p')
     user=$(user_id "${user:-root}")
     pids=
-    [ -z "$tags" ] || pids=$(journal_between 300 "$1" "$2" -o json $tags _UID=0 "_UID=$user" |
-        sed -n '/"_SYSTEMD_UNIT" *:/!s/.*"_PID" *: *"\([0-9]*\)".*/_PID=\1/p' | sort -u)
+    [ -z "$tags" ] || pids=$(
+        [ "${journal_state:-}" = failed ] || journal_fields "_PID _SYSTEMD_UNIT" newest_first 300 \
+            journal_entries 8 --since="@$1" --until="@$2" $tags _UID=0 "_UID=$user" |
+            sed -n 's/^\([0-9][0-9]*\) -$/_PID=\1/p' | sort -u
+    )
     journal_between 60 "$1" "$2" "_SYSTEMD_UNIT=$3" + "UNIT=$3" _UID=0 ${pids:++ $pids $tags}
 }
 
