@@ -98,7 +98,6 @@ def test_no_new_parser_takes_the_text_of_a_failed_query() -> None:
         "engine/nodes/service.py",
         "engine/nodes/snapshot.py",
         "engine/record/unfinished.py",
-        "monitor/history/fill.py",
         "monitor/node_report.py",
         "monitor/proxmox/ha.py",
         "monitor/quorum_device/qdevice.py",

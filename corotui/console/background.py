@@ -9,7 +9,7 @@ from contextlib import AbstractAsyncContextManager, nullcontext
 from datetime import UTC, datetime
 from importlib import import_module
 from pathlib import Path
-from pkgutil import iter_modules
+from pkgutil import walk_packages
 
 from corotui import __version__
 from corotui.cluster.phrasing import excerpt
@@ -37,7 +37,7 @@ async def import_remaining_modules() -> None:
 
 def _import_all() -> None:
     for package in (panes, workflow):
-        for module in iter_modules(package.__path__, f"{package.__name__}."):
+        for module in walk_packages(package.__path__, f"{package.__name__}."):
             import_module(module.name)
     load_remaining_code()
     _all_imported.set()

@@ -26,7 +26,8 @@ from corotui.monitor.stability.timeline import (
 )
 from corotui.past.periods import Period
 from corotui.past.ring.merging import merged_past
-from corotui.past.ring.model import USUAL_TIMEOUT, WEEK, Disturbance, DisturbanceCause, DisturbanceKind, RingPast
+from corotui.past.ring.model import WEEK, Disturbance, DisturbanceCause, DisturbanceKind, RingPast
+from corotui.past.tolerances import USUAL_TIMEOUT
 from corotui.views.layout import EMPTY_LINE, RenderContext, Row, StyledLine, faint, mark
 from corotui.views.timeline import LABEL, render_legend, render_timeline, timeline_cells
 

@@ -10,9 +10,9 @@ from corotui.classes import dataclass
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent
 from corotui.past.statements import ClockOffset
+from corotui.past.tolerances import CLOCK_SKEW
 
 _MIN_SKEW = 0.5  # seconds; a busy node can log a membership that much later
-_LONGEST_DELAY = 2.0  # seconds; a smaller offset counts only if several memberships show it
 _NEIGHBORS = 3  # the number of memberships whose median gives the offset at a time
 _FIRST_RINGS = 0x20  # every new cluster, and every node with a package's default configuration, counts up to this
 
@@ -70,7 +70,7 @@ def _middle(samples: Iterable[_Sample]) -> ClockOffset | None:
     offsets = sorted((sample.offset for sample in samples), key=attrgetter("seconds"))
     candidates = (offsets[(len(offsets) - 1) // 2], offsets[len(offsets) // 2])
     middle = min(candidates, key=lambda offset: abs(offset.seconds))
-    is_doubtful = len(offsets) < _NEIGHBORS and abs(middle.seconds) < _LONGEST_DELAY
+    is_doubtful = len(offsets) < _NEIGHBORS and abs(middle.seconds) < CLOCK_SKEW
     return middle if middle.seconds and not is_doubtful else None
 
 

@@ -9,14 +9,13 @@ from corotui.logs.kinds import LogKind
 from corotui.logs.messages.patterns import PACEMAKER_PROGRAMS
 from corotui.logs.model import JOURNAL, GapKind, LogEvent, NodeLogs
 from corotui.past.clocks import ClockOffsets
+from corotui.past.periods import Period, united, without
 from corotui.past.statements import Silence
 
 MANAGER_PROGRAMS = frozenset({*PACEMAKER_PROGRAMS, "pve-ha-lrm", "pve-ha-crm"})
 _ROTATION = 120.0  # seconds between the last line of a rotated file and the first line of the next
 _HARMLESS_GAPS = (GapKind.VOLATILE_JOURNAL, GapKind.TRUNCATED, GapKind.YEAR_ASSUMED, GapKind.ZONE_ASSUMED)
 """With any other gap, lines can be missing in the middle of a log."""
-
-_Period = tuple[float, float]
 
 
 class LogTopic(Enum):
@@ -38,26 +37,26 @@ class LogCoverage:
         for event in events:
             if topic := _TOPICS.get(event.line.program):
                 topics[event.node, event.line.source].add(topic)
-        files: dict[tuple[str, LogTopic], list[_Period]] = defaultdict(list)
-        journals: dict[tuple[str, LogTopic], list[_Period]] = defaultdict(list)
+        files: dict[tuple[str, LogTopic], list[Period]] = defaultdict(list)
+        journals: dict[tuple[str, LogTopic], list[Period]] = defaultdict(list)
         for logs in nodes:
             for name, first, last in _reliable_sources(logs):
-                period = (first - clocks.at(logs.node, first), last - clocks.at(logs.node, last))
+                period = Period(first - clocks.at(logs.node, first), last - clocks.at(logs.node, last))
                 # A journal that corotui has read itself includes every program. A file may have been filtered.
                 for topic in LogTopic if name == JOURNAL else topics[logs.node, name]:
                     (journals if name == JOURNAL else files)[logs.node, topic].append(period)
         self._periods = {}
         for key in {*files, *journals}:
             # A journal does not continue a file. It may have been erased in between.
-            self._periods[key] = _merged((*_merged(files[key], _ROTATION), *journals[key]), 0.0)
+            self._periods[key] = united((*united(files[key], _ROTATION), *journals[key]))
         for key, hole in _holes(events):
-            self._periods[key] = _without(self._periods.get(key, []), hole)
+            self._periods[key] = without(self._periods.get(key, ()), [hole])
 
     def until(self, node: str, topic: LogTopic, start: float) -> float:
         """Return the end of the covered period that contains `start`, or minus infinity if there is none."""
-        for first, last in self._periods.get((node, topic), ()):
-            if first <= start <= last:
-                return last
+        for period in self._periods.get((node, topic), ()):
+            if period.since <= start <= period.until:
+                return period.until
         return -inf
 
     def silence(self, node: str, topic: LogTopic, start: float, end: float) -> Silence | None:
@@ -65,7 +64,7 @@ class LogCoverage:
         return Silence(node, start, end) if self.until(node, topic, start) >= end else None
 
 
-def _holes(events: Sequence[LogEvent]) -> Iterator[tuple[tuple[str, LogTopic], _Period]]:
+def _holes(events: Sequence[LogEvent]) -> Iterator[tuple[tuple[str, LogTopic], Period]]:
     """Yield the periods in which journald's rate limit has dropped lines, or may have.
 
     journald reports that only with the unit's next line (journald-rate-limit.c). So once the limit has been reached,
@@ -77,18 +76,11 @@ def _holes(events: Sequence[LogEvent]) -> Iterator[tuple[tuple[str, LogTopic], _
         if event.kind is LogKind.LINES_DROPPED:
             key = (event.node, LogTopic.COROSYNC if event.unit == "corosync" else LogTopic.MANAGER)
             limited.add(key)
-            yield key, (last_lines.get(key, -inf), event.at)
+            yield key, Period(last_lines.get(key, -inf), event.at)
         elif topic := _TOPICS.get(event.line.program):
             last_lines[event.node, topic] = event.at
     for key in limited:
-        yield key, (last_lines.get(key, -inf), inf)
-
-
-def _without(periods: Iterable[_Period], hole: _Period) -> list[_Period]:
-    parts = []
-    for first, last in periods:
-        parts += [(first, min(last, hole[0])), (max(first, hole[1]), last)]
-    return [(first, last) for first, last in parts if first < last]
+        yield key, Period(last_lines.get(key, -inf), inf)
 
 
 def _reliable_sources(logs: NodeLogs) -> Iterator[tuple[str, float, float]]:
@@ -97,13 +89,3 @@ def _reliable_sources(logs: NodeLogs) -> Iterator[tuple[str, float, float]]:
     for source in logs.sources:
         if source.first is not None and source.last is not None:
             yield source.name, source.first, source.last
-
-
-def _merged(periods: Iterable[_Period], gap: float) -> list[_Period]:
-    merged: list[_Period] = []
-    for first, last in sorted(periods):
-        if merged and first <= merged[-1][1] + gap:
-            merged[-1] = (merged[-1][0], max(last, merged[-1][1]))
-        else:
-            merged.append((first, last))
-    return merged

@@ -21,11 +21,11 @@ from corotui.past.resources import REMOVAL_KINDS, new_failures, removals, resour
 from corotui.past.ring.disturbances import token_losses
 from corotui.past.ring.lines import RingLines, RingSetup
 from corotui.past.ring.model import Disturbance
+from corotui.past.tolerances import LONGEST_BOOT
 from corotui.past.transitions import first_transitions
 
 TIME = attrgetter("at")
 CONTROLLERS = ("pacemaker-controld", "crmd")
-_LONGEST_BOOT = 600.0  # seconds from the first to the last sign of one boot
 _SAME_BOOT_LINE = 2.5  # rsyslog stamps the first lines of a boot later than the journal does
 _ECHO = 60.0  # seconds in which other daemons repeat a change of quorum
 _STOPPING = 1.0  # seconds in which a stopping corosync may still log a membership
@@ -264,7 +264,7 @@ class EventIndex:
         has_same_id = bool(later.line.boot) and later.line.boot == earlier.line.boot
         if has_same_id or later.at - earlier.at <= _SAME_BOOT_LINE:
             return True
-        if later.at - earlier.at > _LONGEST_BOOT:
+        if later.at - earlier.at > LONGEST_BOOT:
             return False
         if self.find((LogKind.COROSYNC_STARTED, LogKind.SHUTDOWN), earlier.at, later.at - _SAME_BOOT_LINE, later.node):
             return False

@@ -15,11 +15,11 @@ class Period:
     """The end, in Unix seconds."""
 
 
-def united(periods: Iterable[Period]) -> tuple[Period, ...]:
-    """Return the periods in order, with those that touch joined."""
+def united(periods: Iterable[Period], gap: float = 0.0) -> tuple[Period, ...]:
+    """Return the periods in order, with those joined that are at most `gap` seconds apart."""
     result: list[Period] = []
     for period in sorted(periods, key=lambda period: period.since):
-        if result and period.since <= result[-1].until:
+        if result and period.since <= result[-1].until + gap:
             result[-1] = Period(result[-1].since, max(result[-1].until, period.until))
         elif period.until > period.since:
             result.append(period)

@@ -16,10 +16,10 @@ from corotui.monitor.bug_log import BugLog
 from corotui.monitor.events.from_logs import LoggedEvents
 from corotui.monitor.events.kinds import HISTORY_ONLY, RECOVERIES, EventCause, EventKind, EventSource
 from corotui.monitor.expected import names_from_conf
-from corotui.monitor.history.fill import LONGEST
 from corotui.monitor.history.store import RingHistory, read_history
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.suspensions import Gaps
+from corotui.past.ring.model import WEEK
 from corotui.ssh.fanout import wait_for_event
 from corotui.workflow.node_shells import NodeShells
 from corotui.workflow.operations import Operations
@@ -75,7 +75,7 @@ class LogEventReader(Operations):
         return replace(found, events=tuple(event for event in found.events if event.at < until))
 
     def _last_monitored(self, until: float) -> float:
-        oldest = until - LONGEST
+        oldest = until - WEEK
         if not self.directory.history_db.exists():
             return oldest
         with read_history(self.directory) as history:

@@ -24,7 +24,6 @@ from corotui.monitor.changes.record import newest_record
 from corotui.monitor.events.kinds import EventSource
 from corotui.monitor.events.outages import OutageTracker
 from corotui.monitor.events.tracker import ChangeTracker
-from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history.fill import fill_last_gap
 from corotui.monitor.history.record import recording
 from corotui.monitor.history.store import as_inferred, latest_events, recent_past
@@ -162,7 +161,7 @@ class WatchedRing(Operations):
         late = LateReports()
         gaps = Gaps(longest_pause(interval))
         unfinished = UnfinishedWatch(self.directory)
-        filling = self._filling(expected, has_services, late) if record else disabled
+        filling = self._filling(has_services, late) if record else disabled
         reached_at = time.time()
         is_first = True
         async with (
@@ -240,9 +239,7 @@ class WatchedRing(Operations):
                         break
 
     @asynccontextmanager
-    async def _filling(
-        self, expected: ExpectedRing, has_services: asyncio.Event, late: LateReports
-    ) -> AsyncIterator[Callable[[float], None]]:
+    async def _filling(self, has_services: asyncio.Event, late: LateReports) -> AsyncIterator[Callable[[float], None]]:
         """Reconstruct the cluster events from before monitoring started, using the nodes' systemd journals.
 
         Yields a function that reconstructs the events of a later gap in monitoring. The function's argument is any time
@@ -263,13 +260,13 @@ class WatchedRing(Operations):
                 await asyncio.sleep(wait)
             await wait_for_event(has_services, _FIRST_SERVICES)  # reading the logs would delay the present state
             async with asyncio.TaskGroup() as group:
-                group.create_task(replay_gap(since))
+                group.create_task(fill_gap(since))
                 logged = await self.log_events.read_unmonitored(resumed_at)
                 await self.log_events.keep(logged, record=True)
-            await self.log_events.keep(logged, record=True)  # corrects the replayed departures
+            await self.log_events.keep(logged, record=True)  # corrects the departures in the gap
 
-        async def replay_gap(since: float) -> None:
-            found = await fill_last_gap(await self.shells.open(), self.directory, expected, since)
+        async def fill_gap(since: float) -> None:
+            found = await fill_last_gap(await self.shells.open(), self.directory, lambda: self.state.ring, since)
             if found:
                 # The events from the journals replace the inferred events.
                 known = (event for event in self.state.ring_events if event.source is not EventSource.INFERRED)

@@ -15,19 +15,17 @@ from typing import Any
 import pytest
 
 from corotui.cluster.events import Event, EventSink, Note, ignore_event
-from corotui.cluster.finding import Severity
 from corotui.cluster.gaps import FailureKind, QueryGap, ToolFailure, Topic
 from corotui.directory.directory import Directory
-from corotui.logs.model import LogLine
+from corotui.logs.journal import parse_journal
 from corotui.monitor import suspensions
 from corotui.monitor.events.from_logs import LoggedEvents
 from corotui.monitor.events.kinds import EventFields, EventKind, EventSource
 from corotui.monitor.expected import ExpectedRing
 from corotui.monitor.history import record, store
-from corotui.monitor.history.fill import _fill, parse_journal
+from corotui.monitor.history.fill import _fill
 from corotui.monitor.history.legacy import legacy_event
 from corotui.monitor.history.record import recording
-from corotui.monitor.history.replay import replay
 from corotui.monitor.history.store import (
     Gap,
     HistoryEntry,
@@ -42,6 +40,9 @@ from corotui.monitor.history.store import (
 )
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import DeviceView, ErrorReason, NodeView, Ring, RingEvent
+from corotui.monitor.stability.assessment import logged_past
+from corotui.monitor.stability.ring_log import journal_log
+from corotui.past.ring.model import RingPast
 from tests.support.event_scenarios import scenarios
 from tests.support.ring_outputs import node_view
 
@@ -308,7 +309,7 @@ HEALTHY = merge_views([node_view(name, ring_id="1.a", down_count=0) for name in 
 KILLED = """\
 0000001000.100000 node1 corosync[900]:   [KNET  ] link: host: 3 link: 0 is down
 0000001000.100000 node1 corosync[900]:   [KNET  ] host: host: 3 has no active links
-0000001000.900000 node1 corosync[900]:   [TOTEM ] A processor failed, forming new configuration: token timed out (3650ms)
+0000001000.900000 node1 corosync[900]:   [TOTEM ] A processor failed, forming new configuration.
 0000001001.500000 node1 corosync[900]:   [TOTEM ] A new membership (1.e) was formed. Members left: 3
 0000001001.500000 node1 corosync[900]:   [TOTEM ] Failed to receive the leave message. failed: 3
 0000001001.600000 node1 corosync[900]:   [QUORUM] Members[2]: 1 2
@@ -329,75 +330,11 @@ RESTARTED = """\
 """
 
 
-def journals(first: str, third: str = "") -> dict[str, tuple[LogLine, ...]]:
-    """Return identical journals for node1 and node2, and a journal for node3 if `third` is given."""
-    found = {name: parse_journal(name, first, ahead=0) for name in NAMES[:2]}
-    return found | ({"node3": parse_journal("node3", third, ahead=0)} if third else {})
-
-
-def replayed(first: str, third: str = "", until: float = 3000) -> tuple[tuple[RingEvent, ...], Ring]:
-    return replay(HEALTHY, journals(first, third), EXPECTED, until)
-
-
-def test_journal_replay_reports_killed_node_as_lost_then_joined() -> None:
-    events, ring = replayed(KILLED + BACK, RESTARTED)
-    assert "node3 was lost" in texts_of(events)
-    assert texts_of(events).count("node3 joined") == 1
-    assert not [text for text in texts_of(events) if text.startswith(("node1", "node2"))]
-    assert all(event.source is EventSource.JOURNAL for event in events)
-    lost = next(event for event in events if event.kind is EventKind.NODE_LOST)
-    assert (int(lost.at), lost.severity, lost.node) == (1000, Severity.WARNING, "node3")
-    assert ring.members == NAMES
-
-
-@pytest.mark.parametrize("link_up", ["link: Resetting MTU for link 0 because host 3 joined", "host: 3 has 1 link"])
-def test_journal_replay_reports_no_link_failure_after_a_rejoin(link_up: str) -> None:
-    events, _ = replayed(KILLED + BACK.replace("rx: host: 3 link: 0 is up", link_up), RESTARTED)
-    assert [event.kind for event in events] == [EventKind.NODE_LOST, EventKind.NODE_JOINED]
-
-
-def test_journal_replay_omits_the_link_failure_that_precedes_a_loss() -> None:
-    events, _ = replayed(KILLED.replace("1000.100000", "0994.000000"))
-    assert [event.kind for event in events] == [EventKind.NODE_LOST]
-
-
-def test_journal_replay_detects_loss_of_node_whose_own_journal_is_unavailable() -> None:
-    events, ring = replayed(KILLED)
-    assert "node3 was lost" in texts_of(events)
-    assert ring.members == NAMES[:2]
-
-
-def test_replay_resolves_name_of_joining_node_and_skips_old_journal_lines() -> None:
-    two = [node_view(name, NAMES[:2], ring_id="1.e", taken_at=1500) for name in NAMES[:2]]
-    stopped = replace(node_view("node3", running=False, taken_at=1500), node_id=None)
-    expected = ExpectedRing(NAMES, {1: "node1", 2: "node2", 3: "node3"})
-    events, _ = replay(merge_views([*two, stopped], expected), journals(KILLED + BACK), expected, until=3000)
-    assert texts_of(events) == ["node3 joined"]
-
-
-def test_journal_replay_ignores_lines_from_corosync_config_test() -> None:
-    tested = "0000001000.540204 node1 corosync[1817]:   [MAIN  ] Corosync Cluster Engine exiting normally\n"
-    assert replayed(tested)[0] == ()
-
-
-def test_replay_detects_clean_stop_in_journal_of_stopped_node() -> None:
-    stopped = """\
-0000001000.000000 node3 systemd[1]: Stopping corosync.service - Corosync Cluster Engine...
-0000001000.100000 node3 corosync[900]:   [SERV  ] Unloading all Corosync service engines.
-0000001000.200000 node3 corosync[900]:   [MAIN  ] Corosync Cluster Engine exiting normally
-0000001000.300000 node3 systemd[1]: Stopped corosync.service - Corosync Cluster Engine.
-"""
-    _, ring = replayed("", stopped)
-    assert [view.name for view in ring.nodes if not view.running] == ["node3"]
-
-
-def test_replay_ignores_lines_after_the_monitoring_gap() -> None:
-    assert replayed(BACK, until=1500)[0] == ()
-
-
-def test_journal_replay_ignores_malformed_lines() -> None:
-    odd = "1000.0 node1 corosync[1]: [QUORUM] Members[9]: 1\nMembers[2]: 1 2\n9999999999999.1 a b[1]: exiting\n\x00"
-    assert replayed(odd)[0] == ()
+def logged_past_of(first: str, third: str = "") -> RingPast:
+    """node1 and node2 have the same journal."""
+    texts = {"node1": first, "node2": first, "node3": third}
+    logs = {name: journal_log(name, parse_journal(name, text), 3000.0, 0.0) for name, text in texts.items() if text}
+    return logged_past(HEALTHY, logs)
 
 
 def test_journal_times_are_corrected_for_clock_offset() -> None:
@@ -416,12 +353,12 @@ def test_filling_a_gap_replaces_inferred_events_with_journal_events(directory: D
     history.write(entry(HEALTHY, 500))
     history.write(entry(after, 3000, legacy_event(3000, "node2 left", detail="2 members, while nobody looked")))
     gap = Gap(501, 3000)
-    logged = journals(KILLED + BACK, RESTARTED)
-    assert _fill(directory, gap, HEALTHY, logged, EXPECTED)
-    assert _fill(directory, gap, HEALTHY, logged, EXPECTED) == ()
+    logged = logged_past_of(KILLED + BACK, RESTARTED)
+    assert _fill(directory, gap, HEALTHY, logged)
+    assert _fill(directory, gap, HEALTHY, logged) == ()
     assert texts(history).count("node3 joined") == 1
     assert texts(history).count("node2 left") == 1
-    assert texts(history).count("the membership re-formed") <= 1, "the replay already reported the new membership"
+    assert texts(history).count("the membership re-formed") <= 1, "the logs already show the new membership"
     assert history.last_events(9999, 1)[0].at == 3000
 
 
@@ -429,7 +366,7 @@ def test_gap_is_filled_if_only_one_sample_follows_it(directory: Directory, histo
     """The sample's time is rounded down to milliseconds, so it seems to precede the end of the gap."""
     at = 3000.0004
     history.write(HistoryEntry(Watched(at, at, at), (make_sample(HEALTHY, EXPECTED, at),)))
-    assert _fill(directory, Gap(501, at), HEALTHY, journals(KILLED + BACK, RESTARTED), EXPECTED)
+    assert _fill(directory, Gap(501, at), HEALTHY, logged_past_of(KILLED + BACK, RESTARTED))
 
 
 def test_filling_a_gap_does_not_duplicate_events_recorded_live(directory: Directory, history: RingHistory) -> None:
@@ -437,7 +374,7 @@ def test_filling_a_gap_does_not_duplicate_events_recorded_live(directory: Direct
     left = legacy_event(3002, "node3 left", detail="2 members, quorum")
     samples = (make_sample(HEALTHY, EXPECTED, 3000), make_sample(WITHOUT_NODE3, EXPECTED, 3002))
     history.write(HistoryEntry(Watched(3000, 3003, 3003), samples, (left,)))
-    assert _fill(directory, Gap(501, 3000), HEALTHY, journals("", " "), EXPECTED) == ()
+    assert _fill(directory, Gap(501, 3000), HEALTHY, RingPast()) == ()
     assert tuple(history.events(0, 9999)) == (left,)
 
 
@@ -447,7 +384,7 @@ def test_filling_a_gap_keeps_both_joins_if_node_joins_again_after_the_gap(
     since = (legacy_event(2005, "node3 left", detail="2 members, quorum"), legacy_event(2008, "node3 joined"))
     samples = (make_sample(HEALTHY, EXPECTED, 2003), make_sample(HEALTHY, EXPECTED, 2008))
     history.write(HistoryEntry(Watched(2003, 2009, 2009), samples, since))
-    assert _fill(directory, Gap(501, 2003), HEALTHY, journals(KILLED + BACK, RESTARTED), EXPECTED)
+    assert _fill(directory, Gap(501, 2003), HEALTHY, logged_past_of(KILLED + BACK, RESTARTED))
     assert texts(history).count("node3 joined") == 2
 
 
@@ -475,13 +412,6 @@ def test_journal_line_without_a_year_is_dated_in_the_past(monkeypatch: pytest.Mo
     monkeypatch.setattr(time, "time", lambda: new_year + 60.0)
     text = "Dec 31 23:59:59.500000 n1 corosync[7]: a\nJan 01 00:00:01.000000 n1 corosync[7]: b\n"
     assert [line.at for line in parse_journal("node1", text, ahead=0)] == [new_year - 0.5, new_year + 1]
-
-
-def test_links_that_the_last_node_saw_fail_in_a_power_cut_are_no_events() -> None:
-    start = "0000002000.000000 node1 systemd[1]: Starting corosync.service - Corosync Cluster Engine...\n"
-    down = "0000001000.000000 node3 corosync[9]:   [KNET  ] link: host: 1 link: 0 is down\n"
-    assert EventKind.LINK_DOWN not in [event.kind for event in replayed(start, down + start)[0]]
-    assert EventKind.LINK_DOWN in [event.kind for event in replayed("", down)[0]]
 
 
 def test_outage_from_a_log_that_was_erased_since_is_not_shortened() -> None:

@@ -7,11 +7,9 @@ from dataclasses import dataclass, replace
 import pytest
 
 from corotui.cluster.finding import Severity
-from corotui.logs.model import LogLine
 from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.events.tracker import ChangeTracker
 from corotui.monitor.expected import ExpectedRing
-from corotui.monitor.history.replay import replay
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import LinkView, NodeView, Ring, RingEvent
 from tests.support.changing_rings import outlines
@@ -172,61 +170,3 @@ def test_quick_restart_after_a_kill_is_a_warning() -> None:
     views.append(cluster.view("node3", cluster.names, 18, 2))
     (event,) = watch(cluster, cluster.healthy(), [(10.0, view) for view in views])
     assert (event.kind, event.severity) == (EventKind.MEMBERSHIP_REFORMED, Severity.WARNING)
-
-
-def journal(before: NodeView, timeline: Timeline, rng: random.Random) -> list[LogLine]:
-    """Return what a node logs for its states, slowly and with a clock that is slightly off."""
-    lines: list[LogLine] = []
-    offset = rng.uniform(-1, 1)
-    slowness = rng.choice((0.01, 0.5, 2.0))
-    for since, view in timeline:
-        texts = ["[SERV  ] Unloading all Corosync service engines."]
-        if view.running:
-            texts = [] if before.running else ["Starting corosync.service - Corosync Cluster Engine..."]
-            texts.append(f"[TOTEM ] A new membership ({view.ring_id}) was formed. Members")
-            if view.quorate != before.quorate:
-                texts.append(f"[QUORUM] This node is within the {'' if view.quorate else 'non-'}primary component")
-            texts.append(f"[QUORUM] Members[{len(view.members)}]: {' '.join(name[-1] for name in view.members)}")
-        for text in texts:
-            at = max(lines[-1].at if lines else 0.0, since + offset) + rng.uniform(0.001, slowness)
-            lines.append(LogLine(at, view.name, "systemd" if text.startswith("Starting") else "corosync", text))
-        before = view
-    return lines
-
-
-@pytest.mark.parametrize("size", SIZES)
-def test_journal_replay_reports_restart_as_leave_and_join(size: int) -> None:
-    cluster = Cluster.of(size)
-    healthy = cluster.healthy()
-    for seed in range(150):
-        rng = random.Random(seed)
-        restarted = rng.choice(cluster.names)
-        timelines = restart(cluster, restarted, 2, rng)
-        journals = {name: journal(healthy[name], timeline, rng) for name, timeline in timelines.items()}
-        events, ring = replay(cluster.ring(healthy), journals, cluster.expected, until=100.0)
-        assert outlines(events) == left_and_joined(cluster, restarted), f"seed {seed}"
-        assert ring.members == cluster.names
-
-
-@pytest.mark.parametrize("erased", ["", "node2"])
-@pytest.mark.parametrize("size", SIZES)
-def test_journal_replay_invents_no_split_after_a_power_cut_of_all_nodes(size: int, erased: str) -> None:
-    cluster = Cluster.of(size)
-    ids = " ".join(name[-1] for name in cluster.names)
-    journals = {}
-    for number, name in enumerate(cluster.names, 1):
-        texts = {
-            50 + number / 10: "Starting corosync.service - Corosync Cluster Engine...",
-            52.0: f"[TOTEM ] A new membership ({number}.f0) was formed. Members joined: {number}",
-            52.01: "[QUORUM] This node is within the non-primary component",
-            52.02: f"[QUORUM] Members[1]: {number}",
-            55.0: "[TOTEM ] A new membership (1.f4) was formed. Members",
-            55.01: "[QUORUM] This node is within the primary component",
-            55.02: f"[QUORUM] Members[{size}]: {ids}",
-        }
-        journals[name] = [LogLine(at, name, "systemd" if at < 52 else "corosync", text) for at, text in texts.items()]
-    journals[erased] = []
-    events, ring = replay(cluster.ring(cluster.healthy()), journals, cluster.expected, until=100.0)
-    assert {event.kind for event in events} <= {EventKind.COROSYNC_STARTED, EventKind.NODE_JOINED}
-    assert events[-1].fields.quorate
-    assert ring.members == cluster.names

@@ -15,11 +15,13 @@ from corotui.diagnosis.doctor.examine import examine
 from corotui.directory.directory import Directory
 from corotui.monitor.events.kinds import EventKind
 from corotui.monitor.expected import ExpectedRing
-from corotui.monitor.history.fill import fetch_journals
-from corotui.monitor.history.replay import replay
+from corotui.monitor.history.gap_events import gap_events
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.query import query_ring
+from corotui.monitor.stability.assessment import logged_past, read_ring_logs
 from corotui.monitor.watch import watch
+from corotui.past.periods import Period
+from corotui.past.ring.model import RECENT
 from corotui.practice import PracticeCluster
 from corotui.ssh.fanout import Shells
 from tests.support.changing_rings import outline, outlines
@@ -111,7 +113,7 @@ async def test_watch_emits_one_event_each_time_a_node_stops_crashes_or_rejoins(r
         assert outlines(await until(updates, "node-joined node3", limit=90)) == ["node-joined node3"]
 
 
-async def test_restart_is_reported_as_leave_and_join_by_watch_and_journal_replay(ring: PracticeCluster) -> None:
+async def test_restart_is_reported_as_leave_and_join_by_watch_and_logs(ring: PracticeCluster) -> None:
     expected = ExpectedRing(NAMES)
     reported: list[RingEvent] = []
     async with connected(ring) as connections, watched(ring) as updates:
@@ -123,9 +125,10 @@ async def test_restart_is_reported_as_leave_and_join_by_watch_and_journal_replay
             done, events = await asyncio.gather(restart, until(updates, f"node-joined {name}", limit=120))
             assert done.returncode == 0, done.stderr
             reported += events
-        journals = await fetch_journals(await connections.open(), min(view.taken_at for view in before.nodes))
-    replayed, _ = replay(before, journals, expected, float("inf"))
-    for events in (reported, replayed):
+        after = await query_ring(await connections.open(), expected)
+        logs = await read_ring_logs(await connections.open(), RECENT)
+    logged = gap_events(logged_past(after, logs), before, Period(before.nodes[0].taken_at, float("inf")))
+    for events in (reported, logged):
         membership = [event for event in events if event.fields.members or event.kind is EventKind.MEMBERSHIP_REFORMED]
         assert outlines(membership) == ["node-left node2", "node-joined node2", "node-left node1", "node-joined node1"]
 

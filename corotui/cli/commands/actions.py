@@ -71,7 +71,7 @@ async def _run(args: argparse.Namespace, out: Output, request: ActionRequest) ->
 async def _prepare(workflow: Workflow, out: Output, request: ActionRequest) -> Change[ActionPlan]:
     """Plan an action, and print the plan."""
     workflow.require_nodes()
-    await asyncio.gather(workflow.nodes.connect(), workflow.import_part("actions"))
+    await asyncio.gather(workflow.nodes.connect(), workflow.import_part("changes.actions"))
     plan = await workflow.actions.plan(_with_node_names(request, workflow.state.cluster))
     out.document({"event": "plan", **plan.to_json()})
     if plan.is_empty:

@@ -24,7 +24,7 @@ async def doctor(args: argparse.Namespace, out: Output) -> int:
     async with AsyncExitStack() as stack:
         workflow = await stack.enter_async_context(open_cluster(args, out, evaluate=bool(args.prove or args.fix)))
         diagnoses_first = at is None and not args.prove
-        await workflow.connect_while_importing("head_start" if diagnoses_first else "doctor")
+        await workflow.connect_while_importing("diagnosis.head_start" if diagnoses_first else "diagnosis.doctor")
         began = time.monotonic()
         if diagnoses_first:
             await stack.enter_async_context(head_start(workflow))

@@ -30,7 +30,7 @@ from corotui.logs.past_times import parse_past
 from corotui.monitor.events.hooks import hooked, read_hooks
 from corotui.monitor.events.kinds import EventFields, EventKind
 from corotui.monitor.events.resources import outages_in
-from corotui.monitor.history.fill import replay_since
+from corotui.monitor.history.gap_events import gap_events
 from corotui.monitor.history.store import (
     Gap,
     HistoryReader,
@@ -47,9 +47,9 @@ from corotui.monitor.stability.timeline import SPANS, make_axis, make_timeline, 
 from corotui.monitor.suspensions import Suspensions
 from corotui.monitor.verdict.decide import cluster_verdict
 from corotui.monitor.verdict.document import ring_document
-from corotui.past.periods import clipped
+from corotui.past.periods import Period, clipped
 from corotui.past.ring.merging import merged_past
-from corotui.past.ring.model import RingPast
+from corotui.past.ring.model import WEEK, RingPast
 from corotui.views.layout import Row, plain_text
 from corotui.views.timeline import render_legend, render_timeline, timeline_cells
 from corotui.workflow.workflow import Workflow
@@ -186,12 +186,12 @@ async def history(args: argparse.Namespace, out: Output) -> int:
     if args.read_logs:
         async with open_workflow(args, out, show_waiting=True, evaluate=False) as workflow:
             logged = await workflow.ring.log_events.read(moment)
-            ring = await workflow.status.query(look_back=now - moment)
-            if sample is not None and monitoring_gaps and monitoring_gaps[-1].ended is None:
-                replayed = await replay_since(
-                    await workflow.shells.open(), ring_of(sample), workflow.ring.expected_ring
-                )
-                events += [event for event in replayed if event.at >= moment]
+            # The members at the beginning of the period follow from all changes since the last monitored state.
+            oldest = min(moment, max(sample.at, now - WEEK)) if sample else moment
+            ring = await workflow.status.query(look_back=now - oldest)
+        if sample is not None and ring.stability is not None and monitoring_gaps and monitoring_gaps[-1].ended is None:
+            unwatched = gap_events(ring.stability.past, ring_of(sample), Period(monitoring_gaps[-1].began, time.time()))
+            events += [event for event in unwatched if event.at >= moment]
         events = logged.merged(events)
         if ring.stability is not None:  # its only reading is the maximum of the whole period
             past = merged_past(past, replace(ring.stability.past, readings=()))

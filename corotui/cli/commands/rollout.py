@@ -68,7 +68,7 @@ async def apply(args: argparse.Namespace, out: Output) -> int:
 
 async def prepare_setup(workflow: Workflow, args: argparse.Namespace, out: Output) -> Change[FixPlan]:
     """Plan and print all steps of `apply`."""
-    await asyncio.gather(workflow.connect_all(), workflow.import_part("fixes"))
+    await asyncio.gather(workflow.connect_all(), workflow.import_part("changes.fixes"))
     setup = await workflow.fixes.plan_setup()
     edit = workflow.state.member_edit
     show_plan(args, out, setup, edit.notes if edit else ())

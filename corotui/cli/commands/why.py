@@ -34,7 +34,7 @@ async def why(args: argparse.Namespace, out: Output) -> int:
     if since is None:
         since = min(now - DEFAULT_PERIOD, (question.at.start if question.at else now) - NEAR)
     async with open_cluster(args, out, evaluate=False) as workflow:
-        await workflow.connect_while_importing("incidents")
+        await workflow.connect_while_importing("diagnosis.incidents")
         if args.node is not None:
             question = replace(question, node=await _node_name(workflow, args.node))
         if args.service is not None:

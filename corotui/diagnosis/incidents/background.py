@@ -29,9 +29,9 @@ from corotui.logs.errors.quotes import Gravity, Quote
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent, LogLine
 from corotui.past.episodes.daemons import is_killed
-from corotui.past.episodes.episode import QUIET
 from corotui.past.index import TIME, EventIndex
 from corotui.past.resources import error_shape, is_timeout, waited_seconds
+from corotui.past.tolerances import SAME_CHANGE
 from corotui.patterns import regex
 from corotui.stack.pacemaker.agents import traits_of
 
@@ -157,8 +157,8 @@ def _daemon_period(index: EventIndex, incident: Incident) -> tuple[float, float]
     ends = [event.at for event in own if event.kind in (LogKind.UNIT_DIED, LogKind.COROSYNC_FAILED)]
     since = trigger.at - _LEAD
     # The other daemons log errors about every subdaemon that ends.
-    for earlier in index.find((LogKind.DAEMON_DIED,), since - QUIET, incident.start - 1, trigger.node):
-        since = min(earlier.at + QUIET, trigger.at)
+    for earlier in index.find((LogKind.DAEMON_DIED,), since - SAME_CHANGE, incident.start - 1, trigger.node):
+        since = min(earlier.at + SAME_CHANGE, trigger.at)
     return since - 1, max([trigger.at, *ends[:1]]) + 2
 
 

@@ -21,9 +21,9 @@ from corotui.past.episodes.division import find_episodes
 from corotui.past.episodes.fencing import WATCHDOG_METHODS
 from corotui.past.index import EventIndex, Reboot
 from corotui.past.statements import Confidence, DowntimeEnding, DowntimeKind, FenceMethod, FenceOutcome, Fencing
+from corotui.past.tolerances import CLOCK_SKEW
 
 _MAX_REASON = 200
-_CLOCK_ERROR = 2.0  # seconds by which a live event can precede the log lines about it
 _LONGEST_DETECTION = 60.0  # seconds from a fencing until the membership has changed
 _METHOD_CAUSES = {
     FenceMethod.MANUAL: EventCause.CONFIRMED_MANUALLY,
@@ -63,9 +63,9 @@ def fenced_departures(incidents: Sequence[Incident], *, ahead: float = 0.0) -> I
             round_start = max((at for at in rounds if at <= _began(fencing)), default=incident.start)
             lost_at = min((at for at in losses if at >= round_start or not incident.loop), default=inf)
             cause = EventCause.FENCED if _began(fencing) < lost_at else EventCause.NO_LEAVE_MESSAGE
-            start = min(_began(fencing), lost_at, fencing.at) - _CLOCK_ERROR
+            start = min(_began(fencing), lost_at, fencing.at) - CLOCK_SKEW
             if cause is EventCause.NO_LEAVE_MESSAGE:
-                start = min(start, round_start - _CLOCK_ERROR)
+                start = min(start, round_start - CLOCK_SKEW)
             yield FencedDeparture(fencing.target, start - ahead, fencing.at + _LONGEST_DETECTION - ahead, cause)
 
 

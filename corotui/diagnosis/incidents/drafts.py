@@ -11,12 +11,12 @@ from corotui.diagnosis.incidents.model import Trigger, TriggerKind
 from corotui.diagnosis.incidents.node_failures import episode_failures
 from corotui.diagnosis.incidents.triggers import find_trigger
 from corotui.logs.kinds import LogKind
-from corotui.past.episodes.episode import QUIET, Episode
+from corotui.past.episodes.episode import Episode
 from corotui.past.episodes.fencing import find_fencings
-from corotui.past.episodes.memberships import UNTIL_NOTICED
 from corotui.past.index import EventIndex
 from corotui.past.outages.tracking import NodeFailure
 from corotui.past.statements import Confidence, Downtime, FenceMethod, Fencing
+from corotui.past.tolerances import SAME_CHANGE, UNTIL_NOTICED
 
 MAX_OVERLAPPING = 20
 """The number of recent episodes that can still be in progress."""
@@ -76,7 +76,7 @@ def _end_before(earlier: Episode, episode: Episode) -> float:
 
 def end_of_reaction(index: EventIndex, first: float, last: float) -> float:
     """Return when Pacemaker's operations paused after `last`. An operation that is running is not a pause."""
-    end = last + QUIET
+    end = last + SAME_CHANGE
     running: set[tuple[str, str, str]] = set()
     for event in index.find(_REACTION_KINDS, first, last + _LONGEST_REACTION):
         operation = (event.resource, event.action, event.target)
@@ -86,7 +86,7 @@ def end_of_reaction(index: EventIndex, first: float, last: float) -> float:
         if event.at > end and not is_awaited:
             running.discard(operation)
             continue
-        end = max(end, event.at + QUIET)
+        end = max(end, event.at + SAME_CHANGE)
         if event.kind is LogKind.OPERATION_STARTED:
             running.add(operation)
         else:

@@ -9,8 +9,8 @@ from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent
 from corotui.past.index import EventIndex
 from corotui.past.statements import Confidence
+from corotui.past.tolerances import CLOCK_SKEW
 
-_CLOCK_ERROR = 2.0  # seconds of skew that are not corrected
 _AT_ONCE = 15.0  # seconds from the line until a request, a crash or a standby is logged
 _UNTIL_NOTICED = 75.0  # seconds; on Azure, token and consensus add up to 66 s
 _LONGEST_STANDBY = 1800.0
@@ -31,7 +31,7 @@ def attribute_episode(loss: Loss, trigger: Trigger, previous: float) -> Trigger:
     index = loss.index
     episode = loss.episode
     line = _announcement(index, episode.first)
-    if line is None or previous >= line.at - _CLOCK_ERROR:
+    if line is None or previous >= line.at - CLOCK_SKEW:
         return trigger
     limit = _APPEARANCES.get(line.action, {}).get(trigger.kind)
     if limit is None or episode.first - line.at > limit:
@@ -53,7 +53,7 @@ def attribute_interruption(index: EventIndex, trigger: Trigger) -> Trigger:
     changes = index.find((LogKind.NODE_ATTRIBUTE,), line.at, line.at + _LONGEST_STANDBY)
     for change in changes:
         if (change.unit, change.target) == ("standby", line.target) and not change.detail.endswith(" to on"):
-            is_return = -_CLOCK_ERROR <= trigger.at - change.at <= _AT_ONCE
+            is_return = -CLOCK_SKEW <= trigger.at - change.at <= _AT_ONCE
             return _trigger(line, trigger.at, trigger.subject) if is_return else trigger
     return trigger
 
@@ -68,7 +68,7 @@ def link_announcement(index: EventIndex, failure: LogEvent) -> LogEvent | None:
     return line if first is failure else None
 
 
-def _announcement(index: EventIndex, at: float, tolerance: float = _CLOCK_ERROR) -> LogEvent | None:
+def _announcement(index: EventIndex, at: float, tolerance: float = CLOCK_SKEW) -> LogEvent | None:
     return index.latest((LogKind.FAILOVER_TEST,), "", at + tolerance)
 
 

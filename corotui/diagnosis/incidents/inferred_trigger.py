@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from corotui.diagnosis.incidents import commands
-from corotui.diagnosis.incidents.loss import LOOKBACK, Loss
+from corotui.diagnosis.incidents.loss import Loss
 from corotui.diagnosis.incidents.model import Trigger, TriggerKind
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import JOURNAL, LogEvent
@@ -14,6 +14,7 @@ from corotui.past.episodes.signals import DECISION_KINDS, Signal
 from corotui.past.index import Reboot
 from corotui.past.ring.model import outlasts_pause
 from corotui.past.statements import Confidence, FenceMethod, FenceOutcome
+from corotui.past.tolerances import LOOKBACK
 from corotui.patterns import regex
 
 _PROCESS_REASON = regex(r"process is no longer available|unexpectedly down")

@@ -7,10 +7,10 @@ from corotui.diagnosis.incidents import commands
 from corotui.diagnosis.incidents.model import ReplayResult, SchedulerDecision, Trigger, TriggerKind
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent
-from corotui.past.episodes.episode import QUIET
 from corotui.past.index import EventIndex
 from corotui.past.resources import ResourceType
 from corotui.past.statements import Confidence, Downtime
+from corotui.past.tolerances import SAME_CHANGE
 
 _LONGEST_TRANSITION = 300.0  # seconds from the scheduler's decision to the stop of the last resource of a group
 _JOINING = 60.0  # seconds from the start of a node until resources can move there
@@ -21,7 +21,7 @@ def group_interruptions(index: EventIndex, downtimes: Sequence[Downtime]) -> lis
     groups: list[list[Downtime]] = []
     reach = 0.0
     for downtime in downtimes:
-        if not groups or downtime.start > reach + QUIET or index.was_idle(reach, downtime.start):
+        if not groups or downtime.start > reach + SAME_CHANGE or index.was_idle(reach, downtime.start):
             groups.append([])
         groups[-1].append(downtime)
         onset = [event.at for event in downtime.evidence if event.action in ("stop", "demote")]
@@ -79,14 +79,14 @@ def action_line(index: EventIndex, downtime: Downtime) -> LogEvent | None:
     onset = downtime.evidence[0]
     is_failure = index.is_new_failure(onset)
     start = onset.at if is_failure else downtime.start - _LONGEST_TRANSITION
-    end = onset.at + QUIET if is_failure else downtime.start
+    end = onset.at + SAME_CHANGE if is_failure else downtime.start
     is_primitive = index.resource_types[downtime.resource] is ResourceType.PRIMITIVE
     found = None
     for event in index.find(kinds, start, end):
         if event.resource != downtime.resource:
             continue
         # For a primitive that is active on several nodes, the line names only one of them.
-        is_meant = event.target in downtime.nodes or (is_primitive and downtime.start - event.at <= QUIET)
+        is_meant = event.target in downtime.nodes or (is_primitive and downtime.start - event.at <= SAME_CHANGE)
         if event.kind is not LogKind.RESOURCE_ACTION:
             if event.action in ("start", "promote") and event.at < downtime.start:
                 found = None

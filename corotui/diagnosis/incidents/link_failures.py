@@ -16,9 +16,8 @@ from corotui.past.index import EventIndex
 from corotui.past.ring.disturbances import link_failures
 from corotui.past.ring.flapping import by_common_end, common_ends
 from corotui.past.ring.model import Disturbance
+from corotui.past.tolerances import LOOKBACK, SAME_CHANGE
 
-_BEFORE_LOSS = 45.0  # seconds before the loss of a node in which its links go down
-_AFTER_LOSS = 10.0
 _MAX_EVIDENCE = 20
 
 _Failure = tuple[Disturbance, list[LogEvent]]
@@ -50,8 +49,8 @@ def find_link_failures(index: EventIndex, episodes: Sequence[Episode], since: fl
 
 def _has_led_to(failure: Disturbance, changes: Sequence[float]) -> bool:
     """True if a node was lost or stopped just before a failure, or while the link was still down."""
-    position = bisect_right(changes, failure.at - _AFTER_LOSS)
-    until = failure.at + min(_BEFORE_LOSS, (failure.seconds or inf) + _AFTER_LOSS)
+    position = bisect_right(changes, failure.at - SAME_CHANGE)
+    until = failure.at + min(LOOKBACK, (failure.seconds or inf) + SAME_CHANGE)
     return position < len(changes) and changes[position] <= until
 
 

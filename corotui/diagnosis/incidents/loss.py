@@ -16,9 +16,8 @@ from corotui.past.episodes.signals import Signal
 from corotui.past.index import EventIndex, Reboot
 from corotui.past.names import is_lost_peer
 from corotui.past.statements import Confidence, Fencing, Silence
+from corotui.past.tolerances import LOOKBACK
 
-LOOKBACK = 45.0
-"""Seconds before a node is lost in which its cause is logged. The longest usual token timeout is 30 s."""
 _REACTION = 5.0  # seconds within which all running nodes notice a loss
 _PROXMOX_FENCE_DELAY = 75.0  # Proxmox HA waits 60 s for a node whose state is unknown
 AFTERMATH = 600.0  # a paused node logs its pause only when it runs again

@@ -7,11 +7,12 @@ from math import inf
 from corotui.diagnosis.incidents.model import Trigger, TriggerKind
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent
-from corotui.past.episodes.episode import QUIET, Episode
+from corotui.past.episodes.episode import Episode
 from corotui.past.episodes.fencing import BEGINNINGS
 from corotui.past.index import TIME, EventIndex
 from corotui.past.outages.tracking import NodeFailure
 from corotui.past.statements import Confidence, FenceMethod, FenceOutcome, Fencing
+from corotui.past.tolerances import SAME_CHANGE
 
 _UNDATED_TRIGGERS = (
     TriggerKind.NETWORK,
@@ -39,7 +40,13 @@ def episode_failures(
     failed = frozenset({*episode.failed_on, trigger.subject})
     for node in nodes:
         failure = NodeFailure(
-            node, trigger.at, _last_contact(episode, trigger), inf, episode.last + QUIET, trigger.evidence[-1:], failed
+            node,
+            trigger.at,
+            _last_contact(episode, trigger),
+            inf,
+            episode.last + SAME_CHANGE,
+            trigger.evidence[-1:],
+            failed,
         )
         own = [fencing.evidence[0] for fencing in fencings if fencing.target == node]
         if own and own[0].kind in BEGINNINGS and trigger.kind in _LOCAL_TRIGGERS:
@@ -53,7 +60,7 @@ def episode_failures(
                 failure,
                 noticed=min(failure.noticed, down_at),
                 down_at=down_at,
-                until=max(episode.last, down_at) + QUIET,
+                until=max(episode.last, down_at) + SAME_CHANGE,
                 evidence=(*failure.evidence, proof),
             )
         elif episode.rejoins:

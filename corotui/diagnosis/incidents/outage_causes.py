@@ -11,7 +11,6 @@ from operator import itemgetter
 from corotui.cluster.extent import Extent, lasting, moment, owner_of
 from corotui.diagnosis.incidents.drafts import MAX_OVERLAPPING, Draft
 from corotui.diagnosis.incidents.interruptions import action_line
-from corotui.diagnosis.incidents.loss import LOOKBACK
 from corotui.diagnosis.incidents.model import LoggedChange, LoggedChangeKind, TriggerKind
 from corotui.diagnosis.incidents.node_failures import reboot_failures
 from corotui.logs.model import LogEvent
@@ -20,6 +19,7 @@ from corotui.past.index import TIME, EventIndex
 from corotui.past.outages.downtime import service_downtime
 from corotui.past.outages.tracking import TrackedOutage, find_outages
 from corotui.past.statements import Downtime
+from corotui.past.tolerances import LOOKBACK
 from corotui.stack.pacemaker.values import resource_id
 
 _SAME_RUN = 0.05  # seconds between the lines of one run of the scheduler

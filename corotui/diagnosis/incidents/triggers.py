@@ -10,17 +10,17 @@ from dataclasses import replace
 from corotui.diagnosis.incidents import commands
 from corotui.diagnosis.incidents.changes import corotui_change
 from corotui.diagnosis.incidents.inferred_trigger import infer_trigger, lost_controller
-from corotui.diagnosis.incidents.loss import AFTERMATH, LOOKBACK, Loss
+from corotui.diagnosis.incidents.loss import AFTERMATH, Loss
 from corotui.diagnosis.incidents.model import Trigger, TriggerKind
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent
 from corotui.past.coverage import LogTopic
 from corotui.past.episodes.daemons import is_killed
-from corotui.past.episodes.episode import QUIET
 from corotui.past.episodes.fencing import WATCHDOG_METHODS
 from corotui.past.episodes.signals import SELF_RESET_KINDS, Signal, is_startup_fencing
 from corotui.past.resources import failed_resource, is_resource_reason
 from corotui.past.statements import Confidence, FenceMethod, FenceOutcome
+from corotui.past.tolerances import LOOKBACK, SAME_CHANGE
 from corotui.patterns import regex
 
 _CLUSTER_PROCESS = regex(r"corosync|pacemaker|crmd|cib$|lrmd|pengine|stonith|sbd|dlm_controld|pmxcfs|pve-ha")
@@ -308,7 +308,7 @@ def _votes(loss: Loss) -> Trigger | None:
     losses = loss.episode.of(Signal.LOSS)
     if not losses or losses[0].kind is not LogKind.QUORUM_LOST or loss.left(losses[:3]):
         return None
-    lost = loss.find(losses[0].node, LogKind.QDEVICE_LOST, after=QUIET)
+    lost = loss.find(losses[0].node, LogKind.QDEVICE_LOST, after=SAME_CHANGE)
     if lost:
         return _trigger(TriggerKind.QDEVICE_LOST, lost[0], Confidence.LIKELY)
     reloads = loss.find(losses[0].node, LogKind.CONFIG_RELOAD, before=2, after=0)

@@ -313,12 +313,6 @@ class ChangeTracker:
             self.due = min(self.due, self._members.reformed.at + 2 * SETTLING)
         return (*causes, *events)
 
-    def update_membership(self, views: tuple[NodeView, ...], at: float) -> list[RingEvent]:
-        """Return only the membership events, for a cluster state too short-lived to evaluate its links and nodes."""
-        views = self._without_default_daemons(views)
-        self._members.observe(views)
-        return self._members.update(views, at)
-
     def _without_default_daemons(self, views: tuple[NodeView, ...]) -> tuple[NodeView, ...]:
         """Until the cluster has formed, treat a corosync with the package's default configuration as stopped.
 

@@ -11,7 +11,7 @@ from typing import Final
 from corotui.cluster.json_form import from_json_form, to_json_form
 from corotui.directory.database import Packed, StateDatabase, unpack
 from corotui.past.periods import Period, united
-from corotui.past.ring.merging import SAME_TIME, is_open, merged_disturbances, merged_intervals
+from corotui.past.ring.merging import is_open, merged_disturbances, merged_intervals
 from corotui.past.ring.model import (
     WEEK,
     Disturbance,
@@ -22,6 +22,7 @@ from corotui.past.ring.model import (
     RingReading,
     ServiceTransition,
 )
+from corotui.past.tolerances import SAME_TIME
 
 TABLES: Final = (
     """

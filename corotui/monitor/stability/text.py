@@ -26,8 +26,8 @@ from corotui.past.ring.model import (
     KnownCause,
     Stability,
 )
+from corotui.past.tolerances import SAME_CHANGE
 
-_SAME_MEMBERSHIP = 10.0  # seconds from the end of a loss until monitoring reports the new membership
 _UNDATED = 12 * 3600.0  # seconds for which the time of day is unambiguous
 _WHOLE_HOUR = RECENT - 60
 _OF_NODES = (KnownCause.CRASH, KnownCause.FENCING)
@@ -308,7 +308,7 @@ def with_losses(events: Sequence[RingEvent], disturbances: Sequence[Disturbance]
     def is_replaced(event: RingEvent) -> bool:
         if event.kind is not EventKind.MEMBERSHIP_REFORMED:
             return False
-        return any(-1 <= event.at - loss.at <= (loss.fields.seconds or 0.0) + _SAME_MEMBERSHIP for loss in losses)
+        return any(-1 <= event.at - loss.at <= (loss.fields.seconds or 0.0) + SAME_CHANGE for loss in losses)
 
     return sorted((*(event for event in events if not is_replaced(event)), *losses), key=lambda event: event.at)
 

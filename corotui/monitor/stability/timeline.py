@@ -14,7 +14,6 @@ from corotui.past.periods import Period, clipped, united, without
 from corotui.past.ring.model import (
     LONG_WAIT,
     RECENT,
-    USUAL_TIMEOUT,
     WEEK,
     Disturbance,
     DisturbanceKind,
@@ -24,6 +23,7 @@ from corotui.past.ring.model import (
     RingReading,
     ServiceTransition,
 )
+from corotui.past.tolerances import USUAL_TIMEOUT, noticed_within
 from corotui.stack.pacemaker.services import ServiceState
 
 _TOLERANCE = 0.02  # the share of a cell that may be unobserved, as while corosync restarts
@@ -250,7 +250,7 @@ def _marked_intervals(past: RingPast) -> Iterator[tuple[Interval, Mark]]:
     planned = [item.at for item in past.disturbances if item.is_planned]
     pauses = [item for item in past.disturbances if item.kind is DisturbanceKind.PAUSE]
     pause_ends = sorted(item.at + (item.seconds or 0.0) for item in pauses)
-    near = 3 * (past.timeout or USUAL_TIMEOUT)
+    near = noticed_within(past.timeout or USUAL_TIMEOUT)
     for interval in past.intervals:
         if interval.kind is IntervalKind.MEMBERSHIP:
             continue

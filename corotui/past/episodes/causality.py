@@ -11,14 +11,8 @@ from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent
 from corotui.past.episodes import daemons
 from corotui.past.episodes.conditions import OpenConditions, Unresolved
-from corotui.past.episodes.episode import QUIET, Episode
-from corotui.past.episodes.memberships import (
-    UNTIL_NOTICED,
-    change_of,
-    departed_nodes,
-    excluded_nodes,
-    left_and_rejoined,
-)
+from corotui.past.episodes.episode import Episode
+from corotui.past.episodes.memberships import change_of, departed_nodes, excluded_nodes, left_and_rejoined
 from corotui.past.episodes.signals import DECISION_KINDS, Signal, fence_target, is_by_tool, is_startup_fencing
 from corotui.past.episodes.stops import has_started_since, is_independent_of_stop, stopped_part
 from corotui.past.index import EventIndex
@@ -32,6 +26,7 @@ from corotui.past.resources import (
     reports_not_running,
     waited_seconds,
 )
+from corotui.past.tolerances import SAME_CHANGE, UNTIL_NOTICED
 
 _OUTSIDE = (Unresolved.AWAY, Unresolved.UNCLEAN, Unresolved.FENCING)
 _DOWN = (*_OUTSIDE, Unresolved.NO_CONTROLLER)
@@ -114,17 +109,17 @@ class Causality:
         if own:
             return not has_started_since(self._index, own[-1], stop.at)
         # The node has only lost its quorum. It is stopped as the last one of several, or by another request.
-        return stop.at - episode.last <= QUIET and self._has_same_outcome(episode, stop)
+        return stop.at - episode.last <= SAME_CHANGE and self._has_same_outcome(episode, stop)
 
     def _is_joint_stop(self, episode: Episode, stop: LogEvent) -> bool:
-        if not episode.begins_with_stop or stop.at - episode.first > QUIET:
+        if not episode.begins_with_stop or stop.at - episode.first > SAME_CHANGE:
             return False
         earlier = episode.of(Signal.STOP)
         if any(line.node == stop.node for line in earlier) or not self._has_same_outcome(episode, stop):
             return False
         if all(has_started_since(self._index, line, stop.at) for line in earlier):
             # The others were only restarted, so a node that stays stopped has another reason.
-            return has_started_since(self._index, stop, stop.at + QUIET)
+            return has_started_since(self._index, stop, stop.at + SAME_CHANGE)
         return True
 
     def _has_same_outcome(self, episode: Episode, stop: LogEvent) -> bool:
@@ -343,7 +338,7 @@ class Causality:
         """True if a lost node has returned and Pacemaker has become idle, so that nothing is awaited any more."""
         if not episode.rejoins or failure.resource in episode.failed_on:
             return False
-        return self._index.was_idle(max(episode.last, episode.rejoins[-1].at), failure.at - QUIET)
+        return self._index.was_idle(max(episode.last, episode.rejoins[-1].at), failure.at - SAME_CHANGE)
 
     def _shares_failure(self, episode: Episode, event: LogEvent) -> bool:
         """True if the same operation has just failed in the episode. One cause can affect it on all nodes."""
@@ -374,7 +369,7 @@ def _is_early_symptom(episode: Episode, loss: LogEvent) -> bool:
     """True if resources failed while their node was already stalled or cut off, before corosync noticed it."""
     if not episode.has_only(Signal.RESOURCE):
         return False
-    began = loss.at - (loss.seconds or QUIET) - loss.line.resolution
+    began = loss.at - (loss.seconds or SAME_CHANGE) - loss.line.resolution
     return episode.first >= began - 1 or is_timeout(episode.signals[0][1])
 
 

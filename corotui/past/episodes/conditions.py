@@ -15,11 +15,12 @@ from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent
 from corotui.past.coverage import LogTopic
 from corotui.past.episodes.daemons import CONTROLLER, ended_daemon, is_subdaemon, takes_down
-from corotui.past.episodes.episode import QUIET, Episode
-from corotui.past.episodes.memberships import UNTIL_NOTICED, rejoined_nodes
+from corotui.past.episodes.episode import Episode
+from corotui.past.episodes.memberships import rejoined_nodes
 from corotui.past.episodes.signals import DECISION_KINDS, Signal, is_by_tool
 from corotui.past.index import EventIndex
 from corotui.past.resources import reports_promoted
+from corotui.past.tolerances import SAME_CHANGE, UNTIL_NOTICED
 
 _LIMIT = 1200.0  # Pacemaker retries a failed fencing after its recheck interval of 15 minutes
 _UNTIL_DECIDED = 30.0  # seconds in which the DC decides on a fencing and requests it, or changes its mind
@@ -84,7 +85,7 @@ class OpenConditions:
     def open(self, episode: Episode, signal: Signal, event: LogEvent, nodes: Sequence[str]) -> None:
         """Open the conditions that a signal of an episode begins. `nodes` are those that the signal is about."""
         for node in episode.nodes or ("",):
-            self._extend(episode, Unresolved.REACTING, node, event.at + QUIET)
+            self._extend(episode, Unresolved.REACTING, node, event.at + SAME_CHANGE)
         if signal is Signal.RESOURCE:
             self._open_for_resource(episode, event)
         elif signal is Signal.FENCE:
@@ -108,7 +109,7 @@ class OpenConditions:
         elif event.ok or event.kind in _FENCE_SUCCESSES:
             self._end_fencing(episode, node)
             # A node that boots faster than the token timeout rejoins before its fencing is confirmed.
-            if event.at - self._last_rejoin.get(node, -inf) > QUIET:
+            if event.at - self._last_rejoin.get(node, -inf) > SAME_CHANGE:
                 self._extend(episode, Unresolved.AWAY, node, event.at + UNTIL_NOTICED)
         elif event.kind in (LogKind.FENCED_WHILE_RUNNING, LogKind.SBD_MESSAGE_RECEIVED):
             self._end_fencing(episode, node)
@@ -117,12 +118,12 @@ class OpenConditions:
             self._expect_fencing(episode, node, event.at)
         elif _is_single_request(episode):
             has_failed = event.kind is LogKind.FENCE_RESULT
-            self._set(episode, Unresolved.FENCING, node, event.at + (QUIET if has_failed else _FENCE_TIMEOUT))
+            self._set(episode, Unresolved.FENCING, node, event.at + (SAME_CHANGE if has_failed else _FENCE_TIMEOUT))
         else:
             self._extend(episode, Unresolved.FENCING, node, event.at + _LIMIT)
 
     def _open_for_loss(self, episode: Episode, event: LogEvent, nodes: Sequence[str]) -> None:
-        self._extend(episode, Unresolved.REFORMING, "", event.at + QUIET)
+        self._extend(episode, Unresolved.REFORMING, "", event.at + SAME_CHANGE)
         for node in nodes:
             self._extend(episode, Unresolved.AWAY, node, event.at + _LIMIT)
         # If a node without quorum regains it, it fences the node that left.
@@ -133,7 +134,7 @@ class OpenConditions:
     def _open_for_end(self, episode: Episode, signal: Signal, event: LogEvent) -> None:
         daemon = ended_daemon(event)
         if not is_subdaemon(daemon):
-            self._extend(episode, Unresolved.REFORMING, "", event.at + QUIET)
+            self._extend(episode, Unresolved.REFORMING, "", event.at + SAME_CHANGE)
         if daemon in ("", "corosync"):
             self._extend(episode, Unresolved.AWAY, event.node, event.at + _LIMIT)
         elif signal is Signal.STOP:
@@ -188,7 +189,7 @@ class OpenConditions:
             for condition in (Unresolved.UNCLEAN, Unresolved.FENCING):
                 for extent, episode in list(self._open[condition].get(node, {}).values()):
                     if extent.until >= event.at:
-                        self._set(episode, condition, node, event.at + QUIET)  # only its result can still arrive
+                        self._set(episode, condition, node, event.at + SAME_CHANGE)  # only its result can still arrive
 
     def _extend(self, episode: Episode, condition: Unresolved, subject: str, until: float) -> None:
         entry = self._open[condition].get(subject, {}).get(id(episode))

@@ -9,8 +9,6 @@ from corotui.past.episodes.daemons import ended_daemon, is_subdaemon
 from corotui.past.episodes.signals import Signal
 from corotui.past.index import EventIndex, Reboot
 
-QUIET = 10.0
-"""Seconds within which all nodes and daemons have logged their first reaction to an event."""
 _NOTICED = 1.0  # seconds in which the DC learns of a signal
 
 

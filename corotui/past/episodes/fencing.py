@@ -14,6 +14,7 @@ from corotui.past.episodes.episode import Episode
 from corotui.past.episodes.signals import DECISION_KINDS, Signal, fence_target
 from corotui.past.index import CONTROLLERS, EventIndex, Reboot
 from corotui.past.statements import Confidence, FenceMethod, FenceOutcome, Fencing
+from corotui.past.tolerances import LONGEST_BOOT
 
 _FENCERS = ("pacemaker-fenced", "stonith-ng", "stonithd", "unknown")  # a node that must fence itself relays the request
 DLM_CLIENTS = ("stonith-api", "dlm_stonith", "dlm_controld")
@@ -45,7 +46,6 @@ WATCHDOG_SIGNS = {
 }
 _START_KINDS = (LogKind.BOOT, LogKind.COROSYNC_STARTED, LogKind.PACEMAKER_STARTED, LogKind.NODE_JOINED)
 _RESET_DELAY = 20.0  # seconds for which a node may log after a reset was reported, or its clock may be wrong
-_LONGEST_BOOT = 600.0
 _GUEST_RECOVERY = 600.0  # seconds; a virtual machine can take minutes to shut down
 _WATCHDOG_PERIOD = 90.0  # seconds; Proxmox VE resets a node 60 to 70 s after it loses its lock
 
@@ -89,7 +89,7 @@ def _unless_abandoned(index: EventIndex, fencing: Fencing) -> Fencing:
         return fencing
     decision = fencing.evidence[-1]
     until = decision.at + _WATCHDOG_PERIOD
-    booted_by = fencing.at + _LONGEST_BOOT
+    booted_by = fencing.at + LONGEST_BOOT
     idle = next(index.following(LogKind.CLUSTER_IDLE, decision.at + 1, decision.node), None)
     if idle is not None and idle.at < until:
         until = booted_by = idle.at  # nothing is pending any more, so a later boot has another reason
@@ -126,7 +126,7 @@ def _last_sign_of_life(index: EventIndex, episode: Episode, fencing: Fencing, be
     if episode.rejoins or any(event.kind in _START_KINDS or event.joined for event in events):
         return None
     if fencing.method is FenceMethod.PROXMOX_WATCHDOG or index.reboots_between(
-        began, began + _LONGEST_BOOT, fencing.target
+        began, began + LONGEST_BOOT, fencing.target
     ):
         return None
     late = [event for event in events if event.at > fencing.at + _RESET_DELAY]

@@ -4,9 +4,7 @@ from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent
 from corotui.past.episodes.signals import DECISION_KINDS
 from corotui.past.index import EventIndex
-
-UNTIL_NOTICED = 120.0
-"""An upper bound in seconds for the token and consensus timeouts together."""
+from corotui.past.tolerances import UNTIL_NOTICED
 
 
 def left_and_rejoined(event: LogEvent) -> bool:

@@ -4,11 +4,12 @@ from math import inf
 
 from corotui.cluster.extent import belongs_to, lasting, moment
 from corotui.logs.kinds import LogKind
-from corotui.past.episodes.episode import QUIET, Episode
+from corotui.past.episodes.episode import Episode
 from corotui.past.episodes.fencing import WATCHDOG_SIGNS
-from corotui.past.episodes.memberships import UNTIL_NOTICED, next_membership
+from corotui.past.episodes.memberships import next_membership
 from corotui.past.episodes.signals import Signal
 from corotui.past.index import EventIndex, Reboot
+from corotui.past.tolerances import SAME_CHANGE, UNTIL_NOTICED
 
 _UNTIL_PROBED = 300.0  # seconds from a boot until Pacemaker has probed its resources
 _JOINT_BOOT = 300.0  # seconds between the boots of nodes whose power has returned together
@@ -45,10 +46,10 @@ def _is_end_of_last_node(index: EventIndex, episode: Episode) -> bool:
         resets[reboot.node] = reboot
     down = set()
     for node, reboot in resets.items():
-        latest = episode.last + QUIET if node in witnesses else episode.first
+        latest = episode.last + SAME_CHANGE if node in witnesses else episode.first
         if reboot.orderly is False and reboot.last_line is not None and reboot.last_line <= latest:
             down.add(node)
-    survivors = {event.node for event in index.between(episode.first, episode.last + QUIET)} - down
+    survivors = {event.node for event in index.between(episode.first, episode.last + SAME_CHANGE)} - down
     return witnesses < down and not survivors
 
 
@@ -122,6 +123,6 @@ def _has_outlived_stop(index: EventIndex, episode: Episode, reboot: Reboot) -> b
     if not episode.begins_with_stop or episode.of(Signal.FENCE) or episode.of(Signal.CRASH):
         return False
     is_stopped = any(stop.node == reboot.node for stop in episode.of(Signal.STOP))
-    if not is_stopped or (reboot.last_line or -inf) <= episode.last + QUIET:
+    if not is_stopped or (reboot.last_line or -inf) <= episode.last + SAME_CHANGE:
         return False
     return not any(index.latest(kinds, "", reboot.at) for kinds in WATCHDOG_SIGNS.values())

@@ -7,9 +7,7 @@ from corotui.past.episodes.memberships import keeps_quorum
 from corotui.past.episodes.signals import Signal
 from corotui.past.index import EventIndex
 from corotui.past.statements import SplitSide
-
-_SYNCHRONIZATION = 60.0  # seconds from a membership to its list of members, which waits for a quorum device
-_SAME_SPLIT = 10.0  # seconds within which all sides form their membership
+from corotui.past.tolerances import SAME_CHANGE, SYNCHRONIZATION
 
 
 def find_sides(index: EventIndex, episode: Episode) -> tuple[SplitSide, ...]:
@@ -19,8 +17,8 @@ def find_sides(index: EventIndex, episode: Episode) -> tuple[SplitSide, ...]:
         return ()
     sides: list[SplitSide] = []
     for change in changes:
-        lists = index.find((LogKind.MEMBERS,), change.at, change.at + _SYNCHRONIZATION, change.node)
-        if not lists or change.at - changes[0].at > _SAME_SPLIT or not set(lists[0].members).isdisjoint(change.left):
+        lists = index.find((LogKind.MEMBERS,), change.at, change.at + SYNCHRONIZATION, change.node)
+        if not lists or change.at - changes[0].at > SAME_CHANGE or not set(lists[0].members).isdisjoint(change.left):
             continue
         nodes = tuple(map(index.names.of_id, lists[0].members))
         if all(set(nodes).isdisjoint(side.nodes) for side in sides):
@@ -33,7 +31,7 @@ def _count_repeats(index: EventIndex, change: LogEvent) -> int:
     count = 0
     last = change.at
     for event in index.following(LogKind.MEMBERSHIP, change.at + 1e-6, change.node):
-        if event.joined or event.left or event.at - last > _SYNCHRONIZATION:
+        if event.joined or event.left or event.at - last > SYNCHRONIZATION:
             break
         count += 1
         last = event.at

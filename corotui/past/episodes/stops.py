@@ -3,15 +3,15 @@
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent
 from corotui.past.episodes.daemons import ended_daemon
-from corotui.past.episodes.episode import QUIET, Episode
-from corotui.past.episodes.memberships import UNTIL_NOTICED, departed_nodes
+from corotui.past.episodes.episode import Episode
+from corotui.past.episodes.memberships import departed_nodes
 from corotui.past.episodes.signals import Signal, fence_target
 from corotui.past.index import EventIndex
+from corotui.past.tolerances import LONGEST_LEAVE, SAME_CHANGE, UNTIL_NOTICED
 
 STARTED = {"corosync": LogKind.COROSYNC_STARTED, "pacemaker": LogKind.PACEMAKER_STARTED}
 """The line with which each daemon starts."""
 _LONGEST_STOP = 1200.0
-_UNTIL_FORMED = 30.0  # seconds from a lost token to the new membership
 
 
 def stopped_part(index: EventIndex, stop: LogEvent) -> str:
@@ -52,13 +52,13 @@ def _is_later_loss_of_quorum(index: EventIndex, event: LogEvent) -> bool:
     change = index.latest((LogKind.MEMBERSHIP, LogKind.MEMBERS), event.node, event.at - 1)
     is_settled = change is not None and change.kind is LogKind.MEMBERS
     has_changed = index.find((LogKind.MEMBERSHIP,), event.at - 1, event.at + 1, event.node)
-    device = index.find((LogKind.QDEVICE_LOST,), event.at - QUIET, event.at + QUIET, event.node)
+    device = index.find((LogKind.QDEVICE_LOST,), event.at - SAME_CHANGE, event.at + SAME_CHANGE, event.node)
     return is_settled and not has_changed and bool(device)
 
 
 def _is_abrupt_loss_of_other(index: EventIndex, stop: Episode, event: LogEvent) -> bool:
     """True if the token was lost because of a node that was not being stopped, or had started again."""
-    if not index.find((LogKind.TOKEN_LOST,), event.at - _UNTIL_FORMED, event.at):
+    if not index.find((LogKind.TOKEN_LOST,), event.at - LONGEST_LEAVE, event.at):
         return False
     stopped = {line.node for line in stop.of(Signal.STOP) if not has_started_since(index, line, event.at)}
     others = set(departed_nodes(index, event)) - stopped

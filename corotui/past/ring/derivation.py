@@ -3,6 +3,7 @@
 1. `runs.py` divides each log into the runs of corosync of which no line is missing.
 2. `intervals.py` states what held during those runs: memberships, times without quorum, and paths that were down.
 3. `disturbances.py` counts each fault once, and `suspects.py` and `explanations.py` add its nodes and its cause.
+4. `member_changes.py` lists who left and joined.
 
 `status`, the timeline, `history` and the doctor show the result. `why` takes its token losses and link failures from
 step 3 too.
@@ -30,11 +31,11 @@ def derive_past(logs: Mapping[str, NodeLog], setup: RingSetup, daemons: Mapping[
     for node, daemon in daemons.items():
         runs = observed_runs(lines, daemon, logs[node])
         observed[node] = united(run.period for run in runs)
-        starts[node] = restarts(lines, daemon, logs[node])
+        starts[node] = tuple(restarts(lines, daemon, logs[node]))
         for run in runs:
             reports += logged_intervals(lines, node, daemon, run)
     intervals = combined(reports)
     found = find_disturbances(lines, intervals)
     found += tuple(total_outages(lines, starts, found))
     disturbances = tuple(sorted(found, key=attrgetter("at")))
-    return RingPast(disturbances, observed, timeout=setup.timers.timeout, intervals=intervals)
+    return RingPast(disturbances, observed, timeout=setup.timers.timeout, intervals=intervals, restarts=starts)

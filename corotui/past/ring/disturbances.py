@@ -14,8 +14,8 @@ from corotui.past.ring.lines import RingLines
 from corotui.past.ring.model import Disturbance, DisturbanceCause, DisturbanceKind, Interval
 from corotui.past.ring.suspects import departed_nodes, paused_nodes, with_suspects
 from corotui.past.ring.whole_cluster import quorum_losses, reformings
+from corotui.past.tolerances import SLACK, noticed_within
 
-_SLACK = 1.0  # seconds by which the nodes' clocks and timers differ
 _SAME_RING = 3600.0  # seconds; a paused node notices the loss only when it runs again
 _BURST_GAP = 25.0  # seconds between the lines of one burst, of which a node sends one for each 10 s
 _OVERLAPPING = 5  # the most losses that can last at the same time, in different partitions
@@ -80,7 +80,7 @@ def _is_same_loss(lines: RingLines, first: LogEvent, other: LogEvent) -> bool:
         return lost[0].ring == lost[1].ring and other.at - first.at < _SAME_RING
     if formed[0] and formed[1] and formed[0].ring and formed[0].ring == formed[1].ring:
         return True
-    pauses = lines.find(LogKind.PAUSE, other.at - _SLACK, other.at + _SLACK, other.node)
+    pauses = lines.find(LogKind.PAUSE, other.at - SLACK, other.at + SLACK, other.node)
     paused_at = min((pause.at - (pause.seconds or 0.0) for pause in pauses), default=other.at)
     return paused_at - first.at < lines.timeout(first.at)
 
@@ -94,9 +94,9 @@ def _loss(lines: RingLines, group: Sequence[LogEvent]) -> Disturbance:
         formed = None  # this membership is from the next start of corosync
     seconds = None if formed is None else round(formed.at - since, 2)
     loss = Disturbance(DisturbanceKind.TOKEN_LOST, first.at, seconds, timeout=lines.known_timeout(first.at))
-    until = first.at + _SLACK if formed is None else formed.at
-    memberships = lines.find(LogKind.MEMBERSHIP, first.at, until + _SLACK)
-    failures = lines.find(LogKind.LINK_DOWN, since - _SLACK / 2, min(until, first.at + timeout))
+    until = first.at + SLACK if formed is None else formed.at
+    memberships = lines.find(LogKind.MEMBERSHIP, first.at, until + SLACK)
+    failures = lines.find(LogKind.LINK_DOWN, since - SLACK / 2, min(until, first.at + timeout))
     return with_suspects(lines, loss, since, failures, departed_nodes(lines, memberships))
 
 
@@ -105,7 +105,7 @@ def _is_during_loss(lines: RingLines, at: float, losses: Sequence[Disturbance]) 
     for loss in losses[max(0, position - _OVERLAPPING) : position + _OVERLAPPING]:
         timeout = loss.timeout or lines.timeout(loss.at)
         since = loss.at - timeout
-        if since - _SLACK <= at <= since + (loss.seconds or 3 * timeout) + _SLACK / 2:
+        if since - SLACK <= at <= since + (loss.seconds or noticed_within(timeout)) + SLACK / 2:
             return True
     return False
 
@@ -123,14 +123,14 @@ def _late_tokens(lines: RingLines, losses: Sequence[Disturbance]) -> Iterator[Di
         since = wait[0].at - (wait[0].seconds or 0.0)
         seconds = max(event.seconds or 0.0 for event in wait)
         late = Disturbance(DisturbanceKind.TOKEN_LATE, wait[0].at, seconds, timeout=lines.known_timeout(wait[0].at))
-        yield with_suspects(lines, late, since, lines.find(LogKind.LINK_DOWN, since, wait[-1].at + _SLACK))
+        yield with_suspects(lines, late, since, lines.find(LogKind.LINK_DOWN, since, wait[-1].at + SLACK))
 
 
 def _pauses(lines: RingLines) -> Iterator[Disturbance]:
     """corosync 2 logs a pause in two messages."""
     ended: dict[str, float] = {}
     for event in lines.find(LogKind.PAUSE):
-        if event.at - ended.get(event.node, -inf) > _SLACK:
+        if event.at - ended.get(event.node, -inf) > SLACK:
             seconds = round(event.seconds or 0.0, 2)
             yield Disturbance(DisturbanceKind.PAUSE, event.at - seconds, seconds, (event.node,))
         ended[event.node] = event.at
@@ -149,7 +149,7 @@ def _bursts(lines: RingLines) -> Iterator[Disturbance]:
 def _absences(lines: RingLines, losses: Sequence[Disturbance]) -> Iterator[Disturbance]:
     departures = _departures(lines)
     absent_until: dict[str, float] = {}
-    for group in _simultaneous(departures, lambda _: 2 * _SLACK):
+    for group in _simultaneous(departures, lambda _: 2 * SLACK):
         at = group[0].at
         if all(at < absent_until.get(event.node, -inf) for event in group):
             continue  # only a node that is itself absent has lost the others
@@ -169,7 +169,7 @@ def _departures(lines: RingLines) -> list[LogEvent]:
     """Return the lines that name departed nodes. A missing leave message stands in for a membership without a line."""
 
     def has_membership(event: LogEvent) -> bool:
-        return bool(lines.find(LogKind.MEMBERSHIP, event.at - 2 * _SLACK, event.at + _SLACK, event.node))
+        return bool(lines.find(LogKind.MEMBERSHIP, event.at - 2 * SLACK, event.at + SLACK, event.node))
 
     found = [event for event in lines.find(LogKind.MEMBERSHIP) if set(event.left) - set(event.joined)]
     found += [event for event in lines.find(LogKind.LEAVE_MISSING) if not has_membership(event)]
@@ -209,7 +209,7 @@ def _link_failures(
     failures = [event for event in lines.find(LogKind.LINK_DOWN) if not _is_to_absent_node(lines, event, by_node)]
     failures = [event for event in failures if not _is_to_paused_node(lines, event)]
     down_until: dict[object, float] = {}
-    for group in _simultaneous(failures, lambda at: lines.timeout(at) / 2 + _SLACK):
+    for group in _simultaneous(failures, lambda at: lines.timeout(at) / 2 + SLACK):
         at = group[0].at
         ends = [_recovery(lines, event) for event in group]
         seconds = None if inf in ends else round(max(ends) - at, 2)
@@ -243,11 +243,11 @@ def _is_to_absent_node(
     for end in filter(None, ends):
         # A lost node's links go down before the token and the consensus time out.
         own = absences.get(end, ())
-        position = bisect_right(own, failure.at + 3 * timeout, key=_AT)
-        if position and failure.at <= own[position - 1].at + (own[position - 1].seconds or inf) + _SLACK:
+        position = bisect_right(own, failure.at + noticed_within(timeout), key=_AT)
+        if position and failure.at <= own[position - 1].at + (own[position - 1].seconds or inf) + SLACK:
             return True
         later = lines.first(end, failure.at)
         if end != failure.node and later is not None and later.kind is LogKind.COROSYNC_STARTED:
             return True  # it had died, and so has the witness before it could log the loss
-    stops = lines.find(LogKind.COROSYNC_STOPPING, failure.at - timeout - _SLACK, failure.at + _SLACK)
+    stops = lines.find(LogKind.COROSYNC_STOPPING, failure.at - timeout - SLACK, failure.at + SLACK)
     return any(stop.node in ends for stop in stops)

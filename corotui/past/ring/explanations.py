@@ -15,9 +15,9 @@ from corotui.cluster.short_names import short_name
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent
 from corotui.past.ring.lines import RingLines
-from corotui.past.ring.model import LONGEST_FENCING, Disturbance, DisturbanceCause, DisturbanceKind, KnownCause
+from corotui.past.ring.model import Disturbance, DisturbanceCause, DisturbanceKind, KnownCause
+from corotui.past.tolerances import CLOCK_SKEW, LONGEST_FENCING, noticed_within
 
-_SLACK = 2.0  # seconds by which the nodes' clocks and timers differ
 _OPERATORS_TOOL = "stonith_admin"  # `pcs stonith fence` runs it too
 _TEST_FAULT = 30.0  # seconds that a failover test may need from its log line to its fault
 _TEST_LINK = 120.0  # seconds for which a failover test may keep a link down
@@ -65,8 +65,10 @@ class KnownEvents:
 
     def explain_quorum_loss(self, loss: Disturbance, others: Sequence[Disturbance]) -> Disturbance:
         """Return a loss of quorum, which is explained if all the losses that have led to it are."""
-        since = loss.at - 3 * self._lines.timeout(loss.at)
-        causes = [item for item in others if item.kind in _COSTING_VOTES and since <= item.at <= loss.at + _SLACK / 2]
+        since = loss.at - noticed_within(self._lines.timeout(loss.at))
+        causes = [
+            item for item in others if item.kind in _COSTING_VOTES and since <= item.at <= loss.at + CLOCK_SKEW / 2
+        ]
         if not causes:
             return replace(loss, is_planned=self.explain(replace(loss, nodes=())).is_planned)
         if not all(item.is_explained for item in causes):
@@ -78,12 +80,12 @@ class KnownEvents:
 def _onset(lines: RingLines, item: Disturbance) -> Extent:
     """Return when the silence behind a disturbance began."""
     timeout = lines.timeout(item.at)
-    since = item.at - timeout - max(timeout / 2, _SLACK)
+    since = item.at - timeout - max(timeout / 2, CLOCK_SKEW)
     until = item.at
     if item.kind is DisturbanceKind.TOKEN_LOST:
         until = item.at - timeout / 2  # an idle ring holds the token, so it was last seen a little before the failure
     elif item.kind is DisturbanceKind.ABSENCE:  # the token and then the consensus have timed out
-        since = item.at - 3 * timeout
+        since = item.at - noticed_within(timeout)
         until = item.at - timeout
     # What has happened to a node before its return belongs to its previous absence.
     for membership in lines.find(LogKind.MEMBERSHIP, since, until):
@@ -142,7 +144,7 @@ def _executable_at(lines: RingLines, request: LogEvent, losses: Sequence[Disturb
     """The fencers exchange a request through corosync, so without the token it waits for the new membership."""
     for loss in losses:
         timeout = lines.timeout(loss.at)
-        formed_at = loss.at - timeout + (loss.seconds or 3 * timeout)
+        formed_at = loss.at - timeout + (loss.seconds or noticed_within(timeout))
         if loss.at - timeout / 2 < request.at < formed_at:
             return formed_at
     return request.at
@@ -169,7 +171,7 @@ def _end_of_reset(lines: RingLines, result: LogEvent) -> float:
 def _requests_before(lines: RingLines, event: LogEvent) -> list[LogEvent]:
     """Return the requests to fence the target of a line that had not succeeded before that line."""
     since = event.at - LONGEST_FENCING
-    for result in lines.find(LogKind.FENCE_RESULT, since, event.at - _SLACK):
+    for result in lines.find(LogKind.FENCE_RESULT, since, event.at - CLOCK_SKEW):
         if result.ok and result.target == event.target:
             since = result.at
     return [item for item in lines.find(LogKind.FENCE_REQUESTED, since, event.at) if item.target == event.target]

@@ -3,7 +3,8 @@
 from collections.abc import Iterator
 
 from corotui.cluster.extent import Extent, belongs_to, moment
-from corotui.past.ring.model import USUAL_TIMEOUT, DisturbanceKind, IntervalKind, RingPast
+from corotui.past.ring.model import DisturbanceKind, IntervalKind, RingPast
+from corotui.past.tolerances import USUAL_TIMEOUT
 
 _ONSETS = (DisturbanceKind.ABSENCE, DisturbanceKind.LINK_FAILURE)
 

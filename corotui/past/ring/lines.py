@@ -11,7 +11,8 @@ from typing import Final
 from corotui.classes import dataclass
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent
-from corotui.past.ring.model import USUAL_TIMEOUT, TokenTimers
+from corotui.past.ring.model import TokenTimers
+from corotui.past.tolerances import USUAL_TIMEOUT
 lazy from corotui.past.ring.model import LinkEnds
 
 EXPLAINING_KINDS: Final = (

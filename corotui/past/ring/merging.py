@@ -6,13 +6,11 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from math import inf
 from operator import attrgetter
-from typing import Final
 
 from corotui.past.periods import Period, clipped, united
 from corotui.past.ring.model import Disturbance, DisturbanceKind, Interval, IntervalKind, RingPast
+from corotui.past.tolerances import SAME_CHANGE, SAME_TIME
 
-SAME_TIME: Final = 1.5
-"""The seconds by which two reads date one event differently, if a clock is wrong."""
 _PROVISIONAL = (
     *(DisturbanceKind.TOKEN_LATE, DisturbanceKind.LINK_FAILURE, DisturbanceKind.RETRANSMITS),
     DisturbanceKind.QUORUM_LOST,
@@ -21,7 +19,6 @@ _PROVISIONAL = (
 _SERIES = (DisturbanceKind.REFORMING,)
 """What seems to begin later if its first lines are older than the read."""
 _OF_MEMBERS = (DisturbanceKind.TOKEN_LOST, DisturbanceKind.ABSENCE, DisturbanceKind.QUORUM_LOST)
-_SAME_CHANGE = 10.0  # seconds within which the partitions of a split form their memberships
 _AT = attrgetter("at")
 _SINCE = attrgetter("since")
 
@@ -38,6 +35,7 @@ def merged_past(stored: RingPast, fresh: RingPast) -> RingPast:
         fresh.timeout or stored.timeout,
         merged_intervals(stored.intervals, fresh.intervals),
         tuple(dict.fromkeys((*stored.outages, *fresh.outages))),
+        fresh.restarts,
     )
 
 
@@ -97,8 +95,8 @@ def _is_one_sided(item: Disturbance, source: RingPast, other: RingPast) -> bool:
 
 def _witnesses(past: RingPast, at: float) -> set[str]:
     """Return the nodes that have logged a new membership at about a time."""
-    first = bisect_left(past.intervals, at - _SAME_CHANGE, key=_SINCE)
-    near = past.intervals[first : bisect_left(past.intervals, at + _SAME_CHANGE, key=_SINCE)]
+    first = bisect_left(past.intervals, at - SAME_CHANGE, key=_SINCE)
+    near = past.intervals[first : bisect_left(past.intervals, at + SAME_CHANGE, key=_SINCE)]
     return {node for interval in near if interval.kind is IntervalKind.MEMBERSHIP for node in interval.nodes}
 
 

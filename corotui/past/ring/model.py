@@ -14,6 +14,7 @@ from corotui.cluster.json_form import TRANSIENT
 from corotui.cluster.short_names import short_name
 from corotui.past.periods import Period, united
 from corotui.past.ring.recurrence import is_overdue
+from corotui.past.tolerances import LONGEST_FENCING
 from corotui.patterns import regex
 
 RECENT: Final = 3600.0
@@ -21,13 +22,9 @@ RECENT: Final = 3600.0
 WEEK: Final = 7 * 86400.0
 MANY_FAILURES: Final = 3
 """The number of failures in an hour that shows a recurring fault."""
-LONGEST_FENCING: Final = 300.0
-"""The seconds from a request until its result, with a delay and a slow device."""
 _LOOP = 60.0  # seconds within which that many departures of one node are a loop
 LONG_WAIT: Final = 0.5
 """The share of the token timeout from which a wait needs attention."""
-USUAL_TIMEOUT: Final = 3.0
-"""The default token timeout since corosync 3.1, in seconds. Earlier releases do not log theirs."""
 
 
 class DisturbanceKind(StrEnum):
@@ -234,6 +231,8 @@ class RingPast:
     """The last known token timeout, in seconds."""
     intervals: tuple[Interval, ...] = ()
     outages: tuple[ResourceOutage, ...] = ()
+    restarts: "Mapping[str, tuple[Restart, ...]]" = field(default=frozendict(), compare=False)
+    """For each node, the times in which corosync was down. The history does not keep them."""
 
     @property
     def ring_observed(self) -> tuple[Period, ...]:
@@ -411,3 +410,15 @@ def ring_sequence(ring_id: str) -> int | None:
 
 RING_ID = regex(r"[0-9a-f]{1,8}\.([0-9a-f]{1,16})")
 """The ring ID format of 3.x: a node ID and a sequence number, both hexadecimal."""
+
+
+@dataclass(frozen=True, slots=True)
+class Restart:
+    """A time in which corosync was down on a node, at least at its end."""
+
+    seen_at: float
+    """The last sign of the previous run."""
+    at: float
+    """When corosync started again. Infinite if it has not."""
+    is_after_failure: bool
+    """True if the previous run has not logged a stop."""

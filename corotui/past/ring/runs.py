@@ -11,7 +11,7 @@ from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent
 from corotui.past.periods import Period
 from corotui.past.ring.lines import RingLines
-from corotui.past.ring.model import ring_sequence
+from corotui.past.ring.model import Restart, ring_sequence
 from corotui.past.ring.node_log import NodeLog
 
 _JOURNAL_DELAY = 1.0  # seconds until a line of corosync can be read
@@ -71,18 +71,6 @@ def observed_runs(lines: RingLines, daemon: SampledDaemon, log: NodeLog) -> list
         is_current = daemon.is_running and not _lacks_membership(daemon, log, own)
         runs.append(replace(last, until=log.until, is_current=True) if is_current else last)
     return runs
-
-
-@dataclass(frozen=True, slots=True)
-class Restart:
-    """A time in which corosync was down on a node, at least at its end."""
-
-    seen_at: float
-    """The last sign of the previous run."""
-    at: float
-    """When corosync started again. Infinite if it has not."""
-    is_after_failure: bool
-    """True if the previous run has not logged a stop."""
 
 
 def restarts(lines: RingLines, daemon: SampledDaemon, log: NodeLog) -> list[Restart]:

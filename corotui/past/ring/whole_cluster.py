@@ -7,12 +7,12 @@ from operator import attrgetter
 
 from corotui.cluster.extent import belongs_to, lasting, moment
 from corotui.logs.kinds import LogKind
-from corotui.past.periods import Period, series_in, united
+from corotui.past.periods import Period, series_in, united, without
 from corotui.past.ring.lines import RingLines
 from corotui.past.ring.model import Disturbance, DisturbanceKind, Interval, IntervalKind
-lazy from corotui.past.ring.runs import Restart
+from corotui.past.tolerances import SLACK
+lazy from corotui.past.ring.model import Restart
 
-_SAME_CHANGE = 1.0  # seconds from a new membership until its quorum is logged
 _SERIES_GAP = 60.0  # seconds between two memberships of one series
 _RINGS_PER_NODE = 5
 """A restart forms up to three memberships, so that a rolling change stays below this."""
@@ -26,16 +26,16 @@ _SINCE = attrgetter("since")
 
 def quorum_losses(lines: RingLines, intervals: Sequence[Interval]) -> Iterator[Disturbance]:
     """Yield the periods that began with a logged loss of quorum, and in which no logged membership had quorum."""
-    without = [interval for interval in intervals if interval.kind is IntervalKind.NO_QUORUM]
+    lacking = [interval for interval in intervals if interval.kind is IntervalKind.NO_QUORUM]
     rings = [interval for interval in intervals if interval.kind is IntervalKind.MEMBERSHIP]
-    for episode in united(Period(interval.since, interval.until) for interval in without):
-        own = without[bisect_left(without, episode.since, key=_SINCE) : bisect_left(without, episode.until, key=_SINCE)]
+    for episode in united(Period(interval.since, interval.until) for interval in lacking):
+        own = lacking[bisect_left(lacking, episode.since, key=_SINCE) : bisect_left(lacking, episode.until, key=_SINCE)]
         if not any(interval.has_onset for interval in own):
             continue
         quorate = [part for ring in rings if _overlaps(ring, episode) for part in _quorate_parts(ring, own)]
-        for period in _remainder(episode, quorate):
+        for period in without([episode], quorate):
             affected = [interval for interval in own if _overlaps(interval, period)]
-            onsets = [item.since for item in affected if item.has_onset and item.since > period.since - _SAME_CHANGE]
+            onsets = [item.since for item in affected if item.has_onset and item.since > period.since - SLACK]
             if not onsets:
                 continue
             # A member may leave the last quorate ring some time before the others notice.
@@ -50,22 +50,10 @@ def _overlaps(interval: Interval, period: Period) -> bool:
     return interval.since < period.until and interval.until > period.since
 
 
-def _quorate_parts(ring: Interval, without: Sequence[Interval]) -> list[Period]:
-    of_members = [Period(item.since, item.until) for item in without if item.nodes[0] in ring.nodes]
-    parts = _remainder(Period(ring.since, ring.until), of_members)
-    return [part for part in parts if part.until - part.since > _SAME_CHANGE or not of_members]
-
-
-def _remainder(whole: Period, parts: Sequence[Period]) -> list[Period]:
-    """Return what is left of a period without some others."""
-    left = []
-    since = whole.since
-    for part in united(parts):
-        if part.since > since:
-            left.append(Period(since, min(part.since, whole.until)))
-        since = max(since, part.until)
-    left.append(Period(since, whole.until))
-    return [period for period in left if period.until > period.since]
+def _quorate_parts(ring: Interval, lacking: Sequence[Interval]) -> list[Period]:
+    of_members = [Period(item.since, item.until) for item in lacking if item.nodes[0] in ring.nodes]
+    parts = without([Period(ring.since, ring.until)], of_members)
+    return [part for part in parts if part.until - part.since > SLACK or not of_members]
 
 
 def _quorum_loss(lines: RingLines, period: Period, affected: Sequence[Interval]) -> Disturbance:
@@ -120,7 +108,7 @@ def reformings(lines: RingLines, losses: Sequence[Disturbance]) -> Iterator[Dist
         since = series[0]
         until = series[-1]
         explained = _RINGS_PER_LOSS * sum(since - _SERIES_GAP <= loss.at <= until for loss in losses)
-        explained += _RINGS_PER_STOP * _count_deliberate_stops(lines, since - _SAME_CHANGE, until)
+        explained += _RINGS_PER_STOP * _count_deliberate_stops(lines, since - SLACK, until)
         if len(series) - explained >= fewest:
             yield Disturbance(DisturbanceKind.REFORMING, since, round(until - since, 2))
 

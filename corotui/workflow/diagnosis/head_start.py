@@ -15,7 +15,7 @@ async def head_start(workflow: Workflow) -> AsyncIterator[None]:
     """Let the first diagnosis within this context use queries that are already under way."""
     state = workflow.state
     async with early_evidence(await workflow.shells.opening(), state.cluster, state.conf) as started:
-        await workflow.import_part("doctor")
+        await workflow.import_part("diagnosis.doctor")
         await asyncio.to_thread(_load_tables)
         workflow.doctor.examiner.started = started
         yield

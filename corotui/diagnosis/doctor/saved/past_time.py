@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from math import inf
 
 from corotui.cluster.basis import REPORTED
 from corotui.cluster.finding import Evidence, Finding, Severity
@@ -19,9 +20,15 @@ from corotui.logs.messages.explain import explain_line
 from corotui.monitor.events.from_logs import LoggedEvents
 from corotui.monitor.events.kinds import FROM_LOGS, EventKind, EventSource
 from corotui.monitor.expected import ExpectedRing
-from corotui.monitor.history.replay import replay
+from corotui.monitor.history.gap_events import gap_events
 from corotui.monitor.membership import merge_views
 from corotui.monitor.model import NodeView, RingEvent
+from corotui.monitor.stability.ring_log import journal_log
+from corotui.monitor.stability.text import with_losses
+from corotui.past.periods import Period
+from corotui.past.ring.derivation import derive_past
+from corotui.past.ring.lines import RingSetup
+from corotui.past.ring.runs import SampledDaemon
 
 SECONDS_BEFORE = 300.0
 """Length in seconds of the period that is examined before the time of a past incident."""
@@ -65,7 +72,7 @@ def diagnose_past(
     reconstructed from the logs. `logs` maps each node to its log lines for that period, and `names` maps node IDs to
     node names.
     """
-    adverse = [*filter(_is_adverse, events)] or [*filter(_is_adverse, _replayed(logs, names or {}))]
+    adverse = [*filter(_is_adverse, events)] or [*filter(_is_adverse, _logged_events(logs, names or {}))]
     findings: list[Finding] = []
     if incident is not None:
         findings.append(incident_finding(incident))
@@ -109,16 +116,22 @@ def _source(event: RingEvent) -> str:
     return "journal" if event.source is EventSource.JOURNAL else "history"
 
 
-def _replayed(logs: Mapping[str, Sequence[str]], names: Mapping[int, str]) -> Sequence[RingEvent]:
+def _logged_events(logs: Mapping[str, Sequence[str]], names: Mapping[int, str]) -> Sequence[RingEvent]:
     """Reconstruct the cluster events from the nodes' logs, assuming that the cluster was healthy at the start."""
     members = tuple(names.values())
     views = [
         NodeView(name, True, 0.0, running=True, node_id=number, quorate=True, members=members, token_losses=0)
         for number, name in names.items()
     ]
-    expected = ExpectedRing(members, names)
-    lines = {node: list(journal_lines(node, log)) for node, log in logs.items()}
-    return replay(merge_views(views, expected), lines, expected, float("inf"))[0]
+    node_logs = {}
+    for node, lines in logs.items():
+        if log := journal_log(node, list(journal_lines(node, lines)), inf, ahead=0.0):
+            node_logs[node] = log
+    # Whether a daemon ran at the end of the period is unknown. Without a line about its end, it is taken to have run.
+    daemons = dict.fromkeys(node_logs, SampledDaemon(inf, is_running=True, ring=None, lacks_quorum=False))
+    past = derive_past(node_logs, RingSetup(names), daemons)
+    events = gap_events(past, merge_views(views, ExpectedRing(members, names)), Period(0.0, inf))
+    return with_losses(events, past.disturbances)
 
 
 def _last_shutdown(node: str, lines: Sequence[str], names: Mapping[int, str]) -> list[LoggedMessage]:

@@ -11,7 +11,8 @@ from corotui.monitor.stability.activity import read_activity
 from corotui.monitor.stability.observation import Observation, ObservationKind
 from corotui.past.index import EventIndex
 from corotui.past.periods import Period
-from corotui.past.ring.model import USUAL_TIMEOUT, RingReading
+from corotui.past.ring.model import RingReading
+from corotui.past.tolerances import USUAL_TIMEOUT
 from corotui.ssh.fanout import Shells
 
 ReadReadings = Callable[[Period], Sequence[RingReading]]

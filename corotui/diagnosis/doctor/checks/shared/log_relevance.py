@@ -9,11 +9,11 @@ from corotui.diagnosis.doctor.checks.shared.logged_problems import LoggedProblem
 from corotui.diagnosis.doctor.checks.shared.traffic import link_numbers
 from corotui.diagnosis.doctor.collect.context import DiagnosisContext, addresses_of
 from corotui.diagnosis.doctor.collect.evidence import NodeEvidence
-from corotui.past.ring.model import USUAL_TIMEOUT, DisturbanceKind
+from corotui.past.ring.model import DisturbanceKind
+from corotui.past.tolerances import USUAL_TIMEOUT, noticed_within
 from corotui.stack.facts.model import IpAddress
 
 _UNKNOWN_ONSET = 120.0  # seconds
-_NOTICED_WITHIN = 3  # token timeouts from a fault until corosync logs the absence of a node
 
 
 def source_address(text: str) -> IpAddress | None:
@@ -53,7 +53,7 @@ def symptom_extent(context: DiagnosisContext, nodes: Collection[str]) -> Extent:
     fault = owner_of(moment(stability.until, nodes), faults, attrgetter("extent"))
     if fault is None:
         return recent_extent(context, nodes)
-    return lasting(fault.at - _NOTICED_WITHIN * (stability.timers.timeout or USUAL_TIMEOUT), subjects=nodes)
+    return lasting(fault.at - noticed_within(stability.timers.timeout or USUAL_TIMEOUT), subjects=nodes)
 
 
 def logged_extent(context: DiagnosisContext, problem: LoggedProblem) -> Extent:
