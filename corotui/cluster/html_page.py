@@ -7,13 +7,16 @@ from corotui.cluster.text import outgoing_line
 _POLICY = "default-src 'none'; style-src 'unsafe-inline'"
 _STYLE = """
 :root { color-scheme: light dark; --page: #fff; --text: #1c2128; --dim: #626b75; --rule: #d5dae0; --red: #c2261f;
-  --accent: #1f63c2; }
+  --accent: #1f63c2; --amber: #8a5a00; }
 @media screen and (prefers-color-scheme: dark) {
-  :root { --page: #14181d; --text: #e2e6ea; --dim: #99a2ac; --rule: #39414a; --red: #ff7b72; --accent: #6cb0ff; } }
+  :root { --page: #14181d; --text: #e2e6ea; --dim: #99a2ac; --rule: #39414a; --red: #ff7b72; --accent: #6cb0ff;
+    --amber: #e3b341; } }
 body { font: 15px/1.5 system-ui, sans-serif; max-width: 72em; margin: 2em auto; padding: 0 1em; color: var(--text);
   background: var(--page); overflow-wrap: anywhere; }
 h1 { font-size: 1.5em; } h2 { font-size: 1.25em; margin: 2em 0 0; } a { color: var(--accent); }
-h2 + p { margin-top: 0; } .context, th { color: var(--dim); }
+h2 + p { margin-top: 0; } h3 { font-size: 1em; margin-bottom: 0; } .context, th { color: var(--dim); }
+.bad { color: var(--red); font-weight: 600; } .warning { color: var(--amber); }
+.line { padding-left: 2em; text-indent: -2em; } .file { padding: .6em; border: 1px solid var(--rule); }
 dl { display: grid; grid-template-columns: 6em 1fr; gap: .3em 1em; } dt { font-weight: 600; grid-column: 1; }
 dd { margin: 0; grid-column: 2; }
 .wide { overflow-x: auto; } .wide > * { min-width: 46em; }
@@ -49,7 +52,8 @@ def html_text(sentence: str) -> str:
     return escape(outgoing_line(sentence))
 
 
-def html_element(tag: str, content: str, style: str = "") -> str:
-    """Return an element with redacted and escaped text. `style` is its class."""
-    attribute = f' class="{style}"' if style else ""
-    return f"<{tag}{attribute}>{html_text(content)}</{tag}>"
+def html_element(tag: str, content: str, style: str = "", anchor: str = "") -> str:
+    """Return an element with redacted and escaped text. `style` is its class, and `anchor` its ID."""
+    attributes = f' id="{escape(anchor)}"' if anchor else ""
+    attributes += f' class="{style}"' if style else ""
+    return f"<{tag}{attributes}>{html_text(content)}</{tag}>"

@@ -11,11 +11,10 @@ from corotui.logs.errors.failure_logs import (
     daemon_errors,
     may_explain,
     output_quotes,
-    ranked,
     resource_errors,
     since_last_replication,
 )
-from corotui.logs.errors.last_errors import gravity, without_decoration
+from corotui.logs.errors.last_errors import gravity, ranked, without_decoration
 from corotui.logs.errors.quotes import Gravity
 from corotui.logs.formats import parse_line
 from corotui.ssh.remote_script import with_functions

@@ -14,22 +14,12 @@ from corotui.changes.failover_test.model import (
 from corotui.changes.failover_test.record import FailoverRecord
 from corotui.changes.failover_test.text import VERDICTS, describe_fault, describe_hanging, describe_places
 from corotui.cluster.dataclass_json import encode
+from corotui.cluster.page import ReportBlock, ReportHeading, ReportLog, ReportParagraph, ReportTable, Tone
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.diagnosis.review.model import FencingMethod
 from corotui.engine.cycle.model import ServiceMove
 from corotui.engine.outcome import Outcome
-from corotui.engine.record.report import (
-    ChangeReport,
-    RecoveryTime,
-    ReportBlock,
-    ReportHeading,
-    ReportLog,
-    ReportParagraph,
-    ReportTable,
-    outage_table,
-    recovery_times,
-    with_zone,
-)
+from corotui.engine.record.report import ChangeReport, RecoveryTime, outage_table, recovery_times, with_zone
 from corotui.engine.status import RolloutStatus
 
 _NOT_SEEN = "not observed"
@@ -82,7 +72,7 @@ def _recoveries(record: FailoverRecord) -> Iterator[RecoveryTime]:
 
 def _sections(record: FailoverRecord) -> Iterator[ReportBlock]:
     if record.probe and record.recovered_by:
-        yield ReportParagraph("The probe did not cover the time after the test was interrupted.", is_bad=True)
+        yield ReportParagraph("The probe did not cover the time after the test was interrupted.", Tone.BAD)
     if record.results:
         yield ReportHeading("Summary")
         head = ("Case", "Result", "Detection", "Fencing", "Recovery", "Rejoin", "Client's outage")
@@ -128,9 +118,9 @@ def _case_blocks(number: int, result: CaseResult) -> Iterator[ReportBlock]:
     fault = f"Result: {VERDICTS[result.verdict]}. Fault at {with_zone(result.began)}: {describe_fault(result.plan)}."
     yield ReportParagraph(fault)
     for problem in result.problems:
-        yield ReportParagraph(problem.sentence, is_bad=True)
+        yield ReportParagraph(problem.sentence, Tone.BAD)
     if result.verdict is CaseVerdict.INTERRUPTED:
-        yield ReportParagraph("The case was not observed to its end, so it verifies nothing.", is_bad=True)
+        yield ReportParagraph("The case was not observed to its end, so it verifies nothing.", Tone.BAD)
     yield ReportTable(("Item", "Predicted", "Observed"), [*_outcome_rows(result), *_time_rows(result)])
     if result.outages or result.writes.waits or result.writes.blind:
         yield outage_table(result.outages, result.writes)

@@ -8,22 +8,12 @@ from corotui.changes.reboot.model import RebootStep
 from corotui.changes.reboot.record import NodeProgress, RebootRecord
 from corotui.cluster.dataclass_json import encode
 from corotui.cluster.masked_values import ValueMask
+from corotui.cluster.page import ReportBlock, ReportHeading, ReportLog, ReportParagraph, ReportTable, Tone
 from corotui.cluster.phrasing import MAX_NAMES, format_clock, format_list
 from corotui.cluster.redaction import redact
 from corotui.engine.observe.probe import ProbeResult, with_probe_result
 from corotui.engine.outcome import Outcome
-from corotui.engine.record.report import (
-    ChangeReport,
-    RecoveryTime,
-    ReportBlock,
-    ReportHeading,
-    ReportLog,
-    ReportParagraph,
-    ReportTable,
-    outage_table,
-    recovery_times,
-    with_zone,
-)
+from corotui.engine.record.report import ChangeReport, RecoveryTime, outage_table, recovery_times, with_zone
 
 
 def reboot_report(record: RebootRecord, outcome: Outcome, now: float) -> ChangeReport:
@@ -155,7 +145,7 @@ def _probe_blocks(probed: ProbeResult, *, is_complete: bool) -> Iterator[ReportB
     yield ReportHeading("Client's outages")
     yield ReportParagraph(f"The probe ran from {with_zone(probed.began)} until {with_zone(probed.until)}.")
     if not is_complete:
-        yield ReportParagraph("The probe did not cover the time after that, including the recovery.", is_bad=True)
+        yield ReportParagraph("The probe did not cover the time after that, including the recovery.", Tone.BAD)
     rows = []
     for since, until in probed.outages:
         end = "still failing" if until == probed.until else format_clock(until)
@@ -174,7 +164,8 @@ def _node_blocks(progress: NodeProgress, record: RebootRecord) -> Iterator[Repor
     yield from _package_blocks(progress)
     for number, attempt in enumerate(progress.attempts, 1):
         began = "" if attempt.began is None else f", begun at {format_clock(attempt.began)},"
-        yield ReportParagraph(f"Attempt {number} of the command{began} {attempt.ending}.", attempt.exit_code != 0)
+        tone = Tone.PLAIN if attempt.exit_code == 0 else Tone.BAD
+        yield ReportParagraph(f"Attempt {number} of the command{began} {attempt.ending}.", tone)
         if attempt.output:
             yield ReportLog(attempt.output)
     if progress.attempts:

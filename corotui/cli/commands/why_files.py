@@ -17,7 +17,7 @@ from corotui.diagnosis.incidents.model import IncidentReport
 from corotui.diagnosis.incidents.selection import NEAR, Question, known_nodes, select
 from corotui.errors import UsageError
 from corotui.logs.errors.error_lines import ErrorCollector
-from corotui.logs.errors.error_ranking import best_first, read_errors, related_errors
+from corotui.logs.errors.related_errors import best_first, read_errors, related_errors
 from corotui.logs.files.log_files import read_logs
 from corotui.logs.model import LogSet
 from corotui.logs.past_times import PastPeriod, parse_period

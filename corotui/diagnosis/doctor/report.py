@@ -5,9 +5,8 @@ resources.
 """
 
 import time
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from html import escape
 from typing import Any
 
 from corotui.classes import dataclass
@@ -15,8 +14,21 @@ from corotui.cluster.dataclass_json import decode, encode
 from corotui.cluster.finding import Evidence, Finding, Remedy, Severity, with_effects_folded
 from corotui.cluster.masking import MASK_NOTE
 from corotui.cluster.model import Cluster
+from corotui.cluster.page import (
+    ReportBlock,
+    ReportDetails,
+    ReportFigure,
+    ReportFile,
+    ReportHeading,
+    ReportList,
+    ReportLog,
+    ReportParagraph,
+    ReportTable,
+    Tone,
+    html_page,
+)
 from corotui.cluster.phrasing import format_count, format_datetime, format_list
-from corotui.cluster.text import outgoing_json, outgoing_text
+from corotui.cluster.text import outgoing_json
 from corotui.diagnosis.doctor.advise.diagnosed_ring import diagnosed_ring
 from corotui.diagnosis.doctor.case import Case
 from corotui.diagnosis.doctor.collect.context import build_context
@@ -224,117 +236,63 @@ def _upgrade_port_use(use: PortUse) -> PortUse:
     return replace(use, lookalike_pid=int(match[1])) if match else use
 
 
-_POLICY = "default-src 'none'; style-src 'unsafe-inline'"
-_STYLE = """
-:root { color-scheme: light dark; }
-body { font: 15px/1.5 system-ui, sans-serif; max-width: 70em; margin: 2em auto; padding: 0 1em; }
-h1 { font-size: 1.5em; } h2 { font-size: 1.2em; margin-top: 2em; } h3 { font-size: 1em; margin-bottom: 0; }
-pre { overflow-x: auto; padding: .6em; border: 1px solid #8886; font-size: 13px; }
-table { border-collapse: collapse; } td, th { text-align: left; padding: .2em 1em .2em 0; vertical-align: top; }
-summary { cursor: pointer; } .error { color: #c22; } .warning { color: #a60; } .context { color: #888; }
-"""
 _SHOWN_OUTPUTS = {
     "quorumtool": "corosync-quorumtool -s",
     "cfgtool": "corosync-cfgtool -s",
     "paths": "corosync-cfgtool -n",
 }
 """The command outputs that the HTML page displays. The embedded JSON contains all outputs."""
+_TONES = {Severity.ERROR: Tone.BAD, Severity.WARNING: Tone.WARNING}
 _SEVERITY_LABELS = {Severity.ERROR: "error", Severity.WARNING: "warning", Severity.INFO: "note", Severity.OK: "OK"}
-
-
-def _clients(bundle: Bundle) -> list[str]:
-    """Return the paragraph about the services that a check has, or has not, tested."""
-    text = describe_coverage(diagnosed_ring(build_context(bundle.cluster, bundle.nodes, bundle.conf), ()))
-    return [_element("p", text)] if text else []
-
-
-def _new_lines(excerpt: LogExcerpt | None) -> list[str]:
-    if excerpt is None:
-        return []
-    return [_element("h2", describe_heading(excerpt)), _pre("\n".join(describe_in_full(excerpt)))]
 
 
 def render_page(bundle: Bundle, findings: Sequence[Finding]) -> str:
     """Return the report as an HTML page. `findings` is the diagnosis of the bundle."""
     bundle, findings = _without_values(bundle, findings)
-    name = bundle.cluster.name
     made = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(bundle.made_at))
-    body = [
-        _element("h1", f"Cluster {name}"),
-        _element("p", f"{format_count(len(bundle.nodes), 'node')}, {made}, corotui {bundle.made_by}", "context"),
-        _element("p", MASK_NOTE, "context"),
-        _element("h2", "Findings"),
-        *map(_finding, with_effects_folded(findings, None)),
-        *([] if findings else [_element("p", "No problems found.")]),
-        *_clients(bundle),
-        *_new_lines(bundle.new_lines),
+    origin = f"{format_count(len(bundle.nodes), 'node')}, {made}, corotui {bundle.made_by}"
+    data = _document(bundle, findings).replace("<", "\\u003c")
+    blocks = [
+        ReportParagraph(origin, Tone.CONTEXT),
+        ReportParagraph(MASK_NOTE, Tone.CONTEXT),
+        *_diagnosis(bundle, findings),
         *_incidents(bundle),
         *_review(bundle.review),
-        _element("h2", "Membership reported by each node"),
-        _table(("node", "corosync", "ring ID", "members", "quorum", "links down"), map(_membership_row, bundle.nodes)),
-        _element("h2", "Nodes"),
-        *(_node(node, bundle) for node in bundle.nodes),
-        _element("h2", "Cluster directory"),
-        _directory_conf(bundle),
-        *_history(bundle),
+        *_nodes(bundle),
+        *_directory(bundle),
+        ReportFigure(f'<script type="application/json" id="{DATA_ID}">{data}</script>', ()),
     ]
-    data = _document(bundle, findings).replace("<", "\\u003c")
-    return "\n".join(
-        [
-            "<!DOCTYPE html>",
-            '<html lang="en"><head><meta charset="utf-8">',
-            f'<meta http-equiv="Content-Security-Policy" content="{_POLICY}">',
-            '<meta name="viewport" content="width=device-width">',
-            _element("title", f"{name}, {made}"),
-            f"<style>{_STYLE}</style></head><body>",
-            *body,
-            f'<script type="application/json" id="{DATA_ID}">{data}</script>',
-            "</body></html>\n",
-        ]
-    )
+    return html_page(f"Cluster {bundle.cluster.name}", blocks, title=f"{bundle.cluster.name}, {made}")
 
 
-def _element(tag: str, text: str, style: str = "") -> str:
-    attribute = f' class="{style}"' if style else ""
-    return f"<{tag}{attribute}>{_text(text)}</{tag}>"
+def _diagnosis(bundle: Bundle, findings: Sequence[Finding]) -> Iterator[ReportBlock]:
+    yield ReportHeading("Findings")
+    yield from _findings(with_effects_folded(findings, None))
+    if not findings:
+        yield ReportParagraph("No problems found.")
+    ring = diagnosed_ring(build_context(bundle.cluster, bundle.nodes, bundle.conf), ())
+    if coverage := describe_coverage(ring):
+        yield ReportParagraph(coverage)
+    if bundle.new_lines is not None:
+        yield ReportHeading(describe_heading(bundle.new_lines))
+        yield ReportLog(describe_in_full(bundle.new_lines))
 
 
-def _text(text: str) -> str:
-    return escape(outgoing_text(text))
-
-
-def _pre(text: str) -> str:
-    return _element("pre", text)
-
-
-def _collapsible(title: str, *parts: str) -> str:
-    return f"<details><summary>{_text(title)}</summary>{''.join(parts)}</details>"
-
-
-def _bullet_list(items: Iterable[str]) -> str:
-    lines = "".join(_element("li", item) for item in items)
-    return f"<ul>{lines}</ul>" if lines else ""
-
-
-def _table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
-    lines = "".join(f"<tr>{''.join(_element('td', cell) for cell in row)}</tr>" for row in rows)
-    return f"<table><tr>{''.join(_element('th', cell) for cell in head)}</tr>{lines}</table>"
-
-
-def _finding(finding: Finding) -> str:
-    evidence = [_evidence_text(item) for item in finding.evidence]
-    certainty = "certain" if finding.certain else "likely"
-    return "".join(
-        (
-            _element("h3", finding.what, finding.severity.value),
-            _element("p", f"{_SEVERITY_LABELS[finding.severity]}, {certainty}, {finding.code}", "context"),
-            _element("p", finding.why) if finding.why else "",
-            _element("p", f"To confirm: {finding.basis.test}") if finding.basis.test else "",
-            *(_element("p", f"Effect: {text}") for text in finding.effects),
-            _bullet_list((*evidence, *(f"Ruled out: {cause}" for cause in finding.ruled_out))),
-            *map(_remedy, finding.remedies),
-        )
-    )
+def _findings(findings: Iterable[Finding]) -> Iterator[ReportBlock]:
+    for finding in findings:
+        certainty = "certain" if finding.certain else "likely"
+        yield ReportHeading(finding.what, 3, _TONES.get(finding.severity, Tone.PLAIN))
+        yield ReportParagraph(f"{_SEVERITY_LABELS[finding.severity]}, {certainty}, {finding.code}", Tone.CONTEXT)
+        if finding.why:
+            yield ReportParagraph(finding.why)
+        if finding.basis.test:
+            yield ReportParagraph(f"To confirm: {finding.basis.test}")
+        for text in finding.effects:
+            yield ReportParagraph(f"Effect: {text}")
+        ruled_out = [f"Ruled out: {cause}" for cause in finding.ruled_out]
+        yield ReportList([*map(_evidence_text, finding.evidence), *ruled_out])
+        for remedy in finding.remedies:
+            yield from _remedy(remedy)
 
 
 def _evidence_text(evidence: Evidence) -> str:
@@ -342,37 +300,52 @@ def _evidence_text(evidence: Evidence) -> str:
     return f"{evidence.text} ({origin})" if origin else evidence.text
 
 
-def _remedy(remedy: Remedy) -> str:
+def _remedy(remedy: Remedy) -> Iterator[ReportBlock]:
     where = f" on {remedy.node}" if remedy.node and remedy.node not in remedy.title else ""
     consequence = f"{remedy.full_consequence.removesuffix('.')}." if remedy.full_consequence else ""
     label = "Decision" if remedy.is_decision else "Fix"
-    text = " ".join(filter(None, (f"{label}: {remedy.title}{where}.", consequence, remedy.manual)))
-    return _element("p", text) + (_pre("\n".join(remedy.shown_commands)) if remedy.shown_commands else "")
+    yield ReportParagraph(" ".join(filter(None, (f"{label}: {remedy.title}{where}.", consequence, remedy.manual))))
+    if remedy.shown_commands:
+        yield ReportFile("\n".join(remedy.shown_commands))
 
 
-def _incidents(bundle: Bundle) -> Iterable[str]:
+def _incidents(bundle: Bundle) -> Iterator[ReportBlock]:
     if bundle.incidents:
-        yield _element("h2", "Recent incidents")
-        yield _element("p", f"The times in this section are in the time zone {time.strftime('%Z')}.", "context")
+        yield ReportHeading("Recent incidents")
+        yield ReportParagraph(f"The times in this section are in the time zone {time.strftime('%Z')}.", Tone.CONTEXT)
     for incident in reversed(bundle.incidents):
         rows = [(label, " ".join(sentence.text for sentence in sentences)) for label, sentences in summary(incident)]
-        yield _collapsible(f"{format_datetime(incident.start)}  {headline(incident)}", _table((), rows))
+        yield ReportDetails(f"{format_datetime(incident.start)}  {headline(incident)}", [ReportTable((), rows)])
 
 
-def _review(review: Review | None) -> Iterable[str]:
+def _review(review: Review | None) -> Iterator[ReportBlock]:
     if review is None:
         return
-    yield _element("h2", "Resilience review")
+    yield ReportHeading("Resilience review")
     outcomes = list(map(outcome_cells, review.outcomes))
     for headings, table in ((HEADINGS, outcomes), (TEST_HEADINGS, last_test_cells(review.outcomes))):
         rows = [
             ["; ".join(f"✗ {phrase.text}" if phrase.is_bad else phrase.text for phrase in cell) for cell in cells]
             for cells in table
         ]
-        yield _table(headings, rows) if rows else ""
-    yield from map(_finding, review.findings)
+        if rows:
+            yield ReportTable(headings, rows)
+    yield from _findings(review.findings)
     if review.acknowledged:
-        yield _collapsible("Acknowledged findings", *map(_finding, review.acknowledged))
+        yield ReportDetails("Acknowledged findings", list(_findings(review.acknowledged)))
+
+
+def _nodes(bundle: Bundle) -> Iterator[ReportBlock]:
+    yield ReportHeading("Membership reported by each node")
+    head = ("node", "corosync", "ring ID", "members", "quorum", "links down")
+    yield ReportTable(head, list(map(_membership_row, bundle.nodes)))
+    yield ReportHeading("Nodes")
+    for node in bundle.nodes:
+        yield ReportHeading(node.name, 3)
+        if node.reachable:
+            yield from _node(node, bundle)
+        else:
+            yield ReportParagraph(f"The node was unreachable: {node.error}", Tone.BAD)
 
 
 def _membership_row(node: NodeEvidence) -> tuple[str, ...]:
@@ -390,22 +363,24 @@ def _membership_row(node: NodeEvidence) -> tuple[str, ...]:
     )
 
 
-def _node(node: NodeEvidence, bundle: Bundle) -> str:
-    if not node.reachable:
-        return _element("h3", node.name) + _element("p", f"The node was unreachable: {node.error}", "error")
+def _node(node: NodeEvidence, bundle: Bundle) -> Iterator[ReportBlock]:
+    yield ReportTable((), list(_properties(node)))
     log = summarize_log((*node.journal, *node.log))
-    explanations = (f"{entry.explanation.title}: {entry.explanation.message.means}" for entry in log.problems)
-    return "".join(
-        (
-            _element("h3", node.name),
-            _table((), _properties(node)),
-            _bullet_list(explanations),
-            _conf(node, bundle),
-            _collapsible("journal", _pre("\n".join(node.journal))) if node.journal else "",
-            _collapsible("log file", _pre("\n".join(node.log))) if node.log else "",
-            *_command_outputs(node),
-        )
-    )
+    yield ReportList([f"{entry.explanation.title}: {entry.explanation.message.means}" for entry in log.problems])
+    if node.conf is None:
+        yield ReportParagraph("The node has no corosync.conf.")
+    elif node.conf == bundle.conf:
+        yield ReportParagraph("corosync.conf is identical to the file in the cluster directory.")
+    else:
+        yield _folded("corosync.conf (differs from the file in the cluster directory)", _conf_text(node.conf))
+    if node.journal:
+        yield _folded("journal", "\n".join(node.journal))
+    if node.log:
+        yield _folded("log file", "\n".join(node.log))
+    sections = node.report.sections if node.report is not None else {}
+    for name, command in _SHOWN_OUTPUTS.items():
+        if name in sections and sections[name].text.strip():
+            yield _folded(command, sections[name].text)
 
 
 def _properties(node: NodeEvidence) -> Iterable[tuple[str, str]]:
@@ -421,32 +396,21 @@ def _properties(node: NodeEvidence) -> Iterable[tuple[str, str]]:
         yield "missing data", text
 
 
-def _conf(node: NodeEvidence, bundle: Bundle) -> str:
-    if node.conf is None:
-        return _element("p", "The node has no corosync.conf.")
-    if node.conf == bundle.conf:
-        return _element("p", "corosync.conf is identical to the file in the cluster directory.")
-    return _collapsible("corosync.conf (differs from the file in the cluster directory)", _pre(_conf_text(node.conf)))
+def _directory(bundle: Bundle) -> Iterator[ReportBlock]:
+    yield ReportHeading("Cluster directory")
+    if bundle.conf:
+        yield _folded("corosync.conf", _conf_text(bundle.conf))
+    else:
+        yield ReportParagraph("The cluster directory has no corosync.conf.")
+    for change in bundle.history:
+        when = time.strftime("%Y-%m-%d %H:%M", time.gmtime(change.at))
+        yield ReportParagraph(f"{when}  {change.what}")
+        yield ReportList(change.details)
 
 
-def _directory_conf(bundle: Bundle) -> str:
-    if not bundle.conf:
-        return _element("p", "The cluster directory has no corosync.conf.")
-    return _collapsible("corosync.conf", _pre(_conf_text(bundle.conf)))
+def _folded(title: str, text: str) -> ReportBlock:
+    return ReportDetails(title, [ReportFile(text)])
 
 
 def _conf_text(conf: bytes) -> str:
     return conf.decode("utf-8", "replace")
-
-
-def _command_outputs(node: NodeEvidence) -> Iterable[str]:
-    sections = node.report.sections if node.report is not None else {}
-    for name, command in _SHOWN_OUTPUTS.items():
-        if name in sections and sections[name].text.strip():
-            yield _collapsible(command, _pre(sections[name].text))
-
-
-def _history(bundle: Bundle) -> Iterable[str]:
-    for change in bundle.history:
-        when = time.strftime("%Y-%m-%d %H:%M", time.gmtime(change.at))
-        yield _element("p", f"{when}  {change.what}") + _bullet_list(change.details)

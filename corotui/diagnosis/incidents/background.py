@@ -23,8 +23,8 @@ from corotui.diagnosis.incidents.model import (
     shared_failures,
 )
 from corotui.diagnosis.incidents.suspects import MAX_FILE_AGE, ObservedSymptom, changes_before
-from corotui.logs.errors.failure_logs import is_bystander, is_change_of_state, output_quotes, ranked
-from corotui.logs.errors.last_errors import explanatory_weight, gravity, without_decoration
+from corotui.logs.errors.failure_logs import is_bystander, is_change_of_state, output_quotes
+from corotui.logs.errors.last_errors import explanatory_weight, gravity, ranked, without_decoration
 from corotui.logs.errors.quotes import Gravity, Quote
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent, LogLine

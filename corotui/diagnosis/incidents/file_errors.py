@@ -1,4 +1,4 @@
-"""Give incidents the errors that were collected from log files, as `live_errors.py` does from the nodes. Pure."""
+"""Give incidents the errors that were collected from log files, as `live/errors.py` does from the nodes. Pure."""
 
 from collections.abc import Collection, Sequence
 from dataclasses import replace
@@ -15,10 +15,11 @@ from corotui.diagnosis.incidents.background import (
 )
 from corotui.diagnosis.incidents.model import Incident, LastError, LoggedChange, TriggerKind
 from corotui.logs.errors.error_lines import ErrorCollector
-from corotui.logs.errors.error_ranking import LoggedError, best_first, read_errors, related_errors, yearless_time
 from corotui.logs.errors.error_rating import Author
 from corotui.logs.errors.failure_logs import is_bystander
-from corotui.logs.errors.quotes import Gravity
+from corotui.logs.errors.last_errors import ranked
+from corotui.logs.errors.quotes import Gravity, Quote
+from corotui.logs.errors.related_errors import LoggedError, read_errors, related_errors, yearless_time
 from corotui.logs.formats import split_message
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent, LogLine
@@ -75,7 +76,10 @@ def _errors_of(incident: Incident, index: EventIndex, errors: Sequence[LoggedErr
     found = [error for error in _in_period(errors, incident, since, until) if _may_explain(error, incident, index)]
     if waiting_periods(index, incident):  # an unrelated program counts only if it logged during the wait
         found = [error for error in found if error.is_linked or not is_bystander(error.message.program)]
-    return [_statement(error, incident.trigger.node) for error in best_first(found)]
+    by_quote: dict[Quote, LoggedError] = {}
+    for error in sorted(found, key=lambda error: error.line.position):
+        by_quote.setdefault(error.as_quote(failed_at=incident.trigger.at), error)
+    return [_statement(by_quote[quote], incident.trigger.node) for quote in ranked(by_quote)]
 
 
 def _errors_while_waiting(

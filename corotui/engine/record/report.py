@@ -9,6 +9,7 @@ from enum import StrEnum
 from corotui import __version__
 from corotui.classes import dataclass
 from corotui.cluster.dataclass_json import encode
+from corotui.cluster.page import ReportBlock, ReportHeading, ReportParagraph, ReportTable, Tone
 from corotui.cluster.phrasing import format_clock, format_datetime, format_list
 from corotui.cluster.redaction import redact, without_login
 from corotui.engine.observe.hanging_writes import WriteLog
@@ -36,32 +37,6 @@ _WITHOUT_PROBE = "No probe was given, so the outage was not measured from a clie
 _MAX_PAUSE = 3.0
 """The seconds between two outages of a service below which they count as one, because the queries are that coarse."""
 _ADDRESS_PARAMETERS = ("ip", "ipaddr", "ipport", "plug", "port", "devices")
-
-
-@dataclass(frozen=True, slots=True)
-class ReportHeading:
-    text: str
-
-
-@dataclass(frozen=True, slots=True)
-class ReportParagraph:
-    text: str
-    is_bad: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class ReportTable:
-    head: tuple[str, ...]
-    """Empty for a list of labels and values."""
-    rows: Sequence[tuple[str, ...]]
-
-
-@dataclass(frozen=True, slots=True)
-class ReportLog:
-    lines: tuple[str, ...]
-
-
-ReportBlock = ReportHeading | ReportParagraph | ReportTable | ReportLog
 
 
 @dataclass(frozen=True, slots=True)
@@ -144,7 +119,8 @@ class ChangeReport:
     def blocks(self) -> Iterator[ReportBlock]:
         """Yield everything below the title."""
         is_good = self.outcome.status in (RolloutStatus.DONE, RolloutStatus.NOTHING)
-        yield ReportParagraph(self.summary, is_bad=not is_good or self.target_result is TargetResult.MISSED)
+        is_bad = not is_good or self.target_result is TargetResult.MISSED
+        yield ReportParagraph(self.summary, Tone.BAD if is_bad else Tone.PLAIN)
         target = self.target_result and f"{self.recovery_target:.0f} s, {self.target_result.replace('-', ' ')}"
         facts = [
             ("Result", self.result),

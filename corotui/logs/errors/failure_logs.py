@@ -5,11 +5,12 @@ of log files in the form "PATH: LINE".
 """
 
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from itertools import takewhile
 
 from corotui.cluster.redaction import redact
-from corotui.logs.errors.last_errors import explanatory_weight, gravity, names_system_error, without_decoration
-from corotui.logs.errors.quotes import JUST_BEFORE, KERNEL_LOG, Gravity, Quote
+from corotui.logs.errors.last_errors import gravity, names_system_error, ranked, without_decoration
+from corotui.logs.errors.quotes import JUST_BEFORE, KERNEL_LOG, Gravity, Quote, Voice
 from corotui.logs.formats import ParsedLine, parse_line
 from corotui.logs.kinds import LogKind
 from corotui.logs.messages.explain import explain_line
@@ -111,14 +112,12 @@ def since_last_replication(lines: Sequence[str]) -> Sequence[str]:
 
 
 def resource_errors(lines: Sequence[str], *, is_unit: bool, failed_at: float = 0.0) -> list[Quote]:
-    """Return the messages that explain a failed action, the best first.
-
-    Of equally severe messages, the program's own come before those of its agent, systemd and the kernel. Those from
-    long before `failed_at`, a time by the node's clock, come after the other lines of the program and its agent.
-    """
+    """Return the messages that explain a failed action, the best first. `failed_at` is by the node's clock."""
     journal, kernel = _journal_lines(lines)
     own = _unit_quotes(_last_run(journal)) if is_unit else [*_program_quotes(journal), *_agent_quotes(journal)]
-    own.sort(key=lambda quote: quote.line is not None and _time(quote.line) < failed_at - JUST_BEFORE)
+    for position, quote in enumerate(own):
+        if quote.line is not None and _time(quote.line) < failed_at - JUST_BEFORE:
+            own[position] = replace(quote, is_old=True)
     return ranked((*_file_quotes(lines), *own, *_kernel_quotes(kernel)))
 
 
@@ -143,7 +142,6 @@ def daemon_errors(lines: Sequence[str], unit: str) -> list[Quote]:
             quotes += _unit_quotes([line])
         elif (is_own or may_be_cause) and _time(line) >= ended - _LEAD:
             quotes.append(_daemon_quote(line))
-    quotes.sort(key=lambda quote: quote.line is not None and _is_from_systemd(quote.line))
     quotes += _kernel_quotes(line for line in kernel if ended - _LEAD <= _time(line) <= ended + 1)
     return [quote for quote in ranked(quotes) if quote.gravity >= Gravity.ERROR]
 
@@ -179,17 +177,7 @@ def output_quotes(output: str, line: ParsedLine | None = None) -> Iterator[Quote
             if text.rstrip().endswith("..."):  # Pacemaker has cut it off
                 is_fragment = len(without_decoration(text)) < _MIN_FRAGMENT
                 rating = min(rating, Gravity.AFTERMATH if is_fragment else Gravity.WARNING)
-            yield Quote(without_decoration(text), JOURNAL, rating, line)
-
-
-def ranked(quotes: Iterable[Quote]) -> list[Quote]:
-    """Return the distinct quotes, the gravest first. Those that give no reason are kept only if none does."""
-    distinct: dict[str, Quote] = {}
-    for quote in sorted(quotes, key=lambda quote: -explanatory_weight(quote.gravity, quote.text)):
-        if quote.text and quote.gravity:
-            distinct.setdefault(quote.text, quote)
-    reasons = [quote for quote in distinct.values() if quote.gravity > Gravity.AFTERMATH]
-    return reasons or list(distinct.values())
+            yield Quote(without_decoration(text), JOURNAL, rating, line, Voice.AGENT_OUTPUT)
 
 
 def _journal_lines(lines: Sequence[str]) -> tuple[list[ParsedLine], list[ParsedLine]]:
@@ -252,7 +240,7 @@ def _unit_quotes(run: Sequence[ParsedLine]) -> list[Quote]:
     quotes += [Quote(line.text, JOURNAL, Gravity.AFTERMATH, line) for line in own[-1:] if not gravity(line.text)]
     endings = [(line, kind) for line in run if (kind := _unit_ending(line))]
     endings.sort(key=lambda ending: ending[1] is LogKind.UNIT_SUCCEEDED)
-    return quotes + [Quote(line.text, JOURNAL, _UNIT_ENDINGS[kind], line) for line, kind in endings]
+    return quotes + [Quote(line.text, JOURNAL, _UNIT_ENDINGS[kind], line, Voice.SYSTEMD) for line, kind in endings]
 
 
 def _program_quotes(lines: Sequence[ParsedLine]) -> Iterator[Quote]:
@@ -265,12 +253,11 @@ def _program_quotes(lines: Sequence[ParsedLine]) -> Iterator[Quote]:
 
 
 def _agent_quotes(lines: Sequence[ParsedLine]) -> Iterator[Quote]:
-    """What an agent chose to log comes first, because its error output also has noise."""
-    for line in sorted(lines, key=lambda line: _AGENT_OUTPUT.search(line.text) is not None):
+    for line in lines:
         if output := _AGENT_OUTPUT.search(line.text):
             yield from output_quotes(output["detail"], line)
         elif _AGENT_LEVEL.match(line.text):
-            yield Quote(without_decoration(line.text), JOURNAL, gravity(line.text), line)
+            yield Quote(without_decoration(line.text), JOURNAL, gravity(line.text), line, Voice.AGENT)
 
 
 def _daemon_quote(line: ParsedLine) -> Quote:
@@ -298,4 +285,4 @@ def _kernel_quotes(lines: Iterable[ParsedLine]) -> Iterator[Quote]:
     """The kernel logs about the whole machine, so only its gravest lines count, and one level lower."""
     for line in lines:
         if gravity(line.text) is Gravity.FATAL:
-            yield Quote(line.text.strip(), KERNEL_LOG, Gravity.ERROR, line)
+            yield Quote(line.text.strip(), KERNEL_LOG, Gravity.ERROR, line, Voice.KERNEL)

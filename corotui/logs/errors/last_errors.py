@@ -7,8 +7,9 @@ ranks higher, and one that only reports the failure itself ranks last.
 import re
 from collections.abc import Iterable
 
-from corotui.logs.errors.quotes import Gravity
+from corotui.logs.errors.quotes import Gravity, Quote, Voice
 from corotui.logs.formats import parse_line
+from corotui.logs.model import JOURNAL
 from corotui.patterns import regex
 
 _MAX_LENGTH = 1000  # characters; bounds the time that the patterns can take
@@ -172,17 +173,27 @@ def without_decoration(message: str) -> str:
     return text
 
 
-def most_severe(messages: Iterable[str], least: Gravity = Gravity.AFTERMATH) -> list[str]:
-    """Return the distinct messages of at least a gravity, without their decoration, the most severe first.
+def ranked(quotes: Iterable[Quote]) -> list[Quote]:
+    """Return the distinct messages about one failure, the best first. This ranks them live and in saved logs alike.
 
-    Equal messages keep their order, because the first error of a run usually causes the others.
+    The caller selects the lines of the failure's subject and interval. Those that give no reason are kept only if none
+    does. Equal messages keep their order, because the first error of a run usually causes the others.
     """
-    rated = [(gravity(message), message) for message in messages]
-    rated.sort(key=lambda pair: -explanatory_weight(*pair))
-    texts = (without_decoration(message) for rating, message in rated if rating >= least)
-    return list(dict.fromkeys(filter(None, texts)))
+    distinct: dict[str, Quote] = {}
+    for quote in sorted(quotes, key=_rank):
+        if quote.text and quote.gravity:
+            distinct.setdefault(quote.text, quote)
+    reasons = [quote for quote in distinct.values() if quote.gravity > Gravity.AFTERMATH]
+    return reasons or list(distinct.values())
+
+
+def _rank(quote: Quote) -> tuple[float, bool, bool, Voice]:
+    # The kernel logs about the whole machine, so even an old line of the program is more likely to be the cause.
+    is_kernel = quote.voice is Voice.KERNEL
+    return -explanatory_weight(quote.gravity, quote.text), is_kernel, quote.is_old, quote.voice
 
 
 def last_errors(lines: Iterable[str]) -> list[str]:
-    """Return the messages of log lines that describe a problem, the most severe first."""
-    return most_severe(map(message_of, lines))
+    """Return the messages of one program's log lines that describe a problem, the best first."""
+    quotes = [Quote(without_decoration(message), JOURNAL, gravity(message)) for message in map(message_of, lines)]
+    return [quote.text for quote in ranked(quotes)]

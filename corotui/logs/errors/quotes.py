@@ -24,6 +24,18 @@ class Gravity(IntEnum):
     """A fatal error, or any error that names what the operating system refused."""
 
 
+class Voice(IntEnum):
+    """Who has logged a message about a failure. Of equally severe messages, that of the earlier voice is better."""
+
+    PROGRAM = 0
+    """The program that has failed, in its own log file or in the journal."""
+    AGENT = 1
+    AGENT_OUTPUT = 2
+    """What an agent has printed. It also has noise, unlike what the agent chose to log."""
+    SYSTEMD = 3
+    KERNEL = 4
+
+
 @dataclass(frozen=True, slots=True)
 class Quote:
     """A message that may explain a failure."""
@@ -34,3 +46,6 @@ class Quote:
     gravity: Gravity
     line: "ParsedLine | None" = field(default=None, compare=False)
     """The journal line that contains the message."""
+    voice: Voice = field(default=Voice.PROGRAM, compare=False)
+    is_old: bool = field(default=False, compare=False)
+    """True if it was logged more than `JUST_BEFORE` seconds before the failure."""

@@ -8,8 +8,7 @@ from corotui.diagnosis.incidents.model import Incident, IncidentReport
 from corotui.directory.files import write_private
 from corotui.errors import UsageError
 from corotui.logs.masking import LogMask
-from corotui.views.incidents.html import render_html
-from corotui.views.incidents.markdown import render_markdown
+from corotui.views.incidents.page import render_html, render_markdown
 
 CONTENTS: Final = (
     "It contains the names of nodes, resources and administrators, addresses, and log lines without their values."

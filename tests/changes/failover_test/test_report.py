@@ -24,9 +24,9 @@ from corotui.changes.failover_test.report import failover_report
 from corotui.changes.failover_test.result import describe_end
 from corotui.cluster.events import ignore_event
 from corotui.cluster.model import ClientProbe
+from corotui.cluster.page import ReportTable
 from corotui.diagnosis.review.model import FencingMethod, PredictedFencing
 from corotui.engine.observe.probe import Prober
-from corotui.engine.record.report import ReportTable
 from corotui.engine.record.report_file import check_report_path, deliver_report
 from corotui.errors import NodeUnreachableError, UsageError
 from corotui.monitor.expected import ExpectedRing

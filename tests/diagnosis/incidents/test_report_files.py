@@ -6,8 +6,7 @@ import pytest
 from markdown_it import MarkdownIt
 
 from corotui.diagnosis.incidents.model import Incident
-from corotui.views.incidents.html import render_html
-from corotui.views.incidents.markdown import render_markdown
+from corotui.views.incidents.page import render_html, render_markdown
 from tests.support import incident_samples as samples
 
 HOSTILE = [

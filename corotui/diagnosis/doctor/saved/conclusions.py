@@ -16,7 +16,7 @@ from corotui.diagnosis.doctor.saved.error_selection import PART_OF_LOSS, ErrorSe
 from corotui.diagnosis.doctor.saved.results import LOSS_LEAD, IncidentResults, LoggedFailure, PartResults
 from corotui.diagnosis.doctor.saved.subjects import about_entry
 from corotui.logs.errors.error_lines import ErrorLine
-from corotui.logs.errors.error_ranking import (
+from corotui.logs.errors.related_errors import (
     LoggedError,
     best_first,
     read_errors,

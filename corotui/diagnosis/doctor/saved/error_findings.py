@@ -6,8 +6,8 @@ from typing import Final
 from corotui.cluster.basis import REPORTED, second_hand
 from corotui.cluster.commands import command
 from corotui.cluster.finding import PROBLEMS_ENDED, Evidence, Finding, Remedy, Severity
-from corotui.logs.errors.error_ranking import LoggedError
 from corotui.logs.errors.error_rating import Author
+from corotui.logs.errors.related_errors import LoggedError
 from corotui.logs.messages.clues import MessageReading
 from corotui.logs.messages.dictionary import Message
 

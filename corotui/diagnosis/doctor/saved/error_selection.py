@@ -9,9 +9,9 @@ from corotui.diagnosis.doctor.assess.assessment import explains
 from corotui.diagnosis.doctor.saved.error_findings import error_finding
 from corotui.diagnosis.doctor.saved.results import LOSS_LEAD, LoggedFailure, PartResults
 from corotui.diagnosis.doctor.saved.subjects import about_error, is_reaction
-from corotui.logs.errors.error_ranking import LoggedError
 from corotui.logs.errors.error_rating import Author
 from corotui.logs.errors.quotes import Gravity
+from corotui.logs.errors.related_errors import LoggedError
 
 PART_OF_LOSS = ("token-late", "processor-failed", "link-down", "no-active-links", "leave-unheard")
 """The keys of the messages with which corosync reports that packets of a node are missing."""

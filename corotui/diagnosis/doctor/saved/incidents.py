@@ -24,7 +24,7 @@ from corotui.diagnosis.incidents.text.advice import prevention_text
 from corotui.diagnosis.incidents.text.listing import by_severity, counts_text, list_incidents
 from corotui.diagnosis.incidents.text.presentation import link_sentences
 from corotui.logs.errors.error_lines import ErrorCollector
-from corotui.logs.errors.error_ranking import yearless_time
+from corotui.logs.errors.related_errors import yearless_time
 from corotui.logs.files.log_files import LogFiles
 from corotui.past.index import EventIndex
 

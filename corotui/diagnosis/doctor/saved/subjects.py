@@ -13,9 +13,9 @@ from corotui.cluster.finding_codes import part_of
 from corotui.cluster.short_names import comparable_name
 from corotui.cluster.subject import Part, Subject, subjects_on
 from corotui.diagnosis.doctor.parts import affected_nodes
-from corotui.logs.errors.error_ranking import LoggedError
 from corotui.logs.errors.error_rating import Author, is_symptom
 from corotui.logs.errors.failure_logs import DAEMON_TAGS
+from corotui.logs.errors.related_errors import LoggedError
 from corotui.logs.messages.dictionary import Message
 
 SOME_NODE: Final = "?"

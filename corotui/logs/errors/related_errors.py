@@ -1,7 +1,7 @@
-"""Rank the errors of all programs in a log by how well they explain a failure of the cluster. Pure.
+"""Find the errors in a saved log that concern the cluster, and the failures that they belong to. Pure.
 
-`last_errors.py` rates the words of a message. On a node, the query already selects the unit and the period. In a file,
-the author, the names in a message, its time and its novelty must show whether it belongs to the failure.
+On a node, the query selects the unit and the period. In a file, the author, the names in a message, its time and its
+novelty must show whether it belongs to a failure. Once the failure is known, `ranked` in `last_errors.py` orders them.
 """
 
 import time
@@ -18,7 +18,7 @@ from corotui.logs.errors.error_lines import ErrorLine
 from corotui.logs.errors.error_rating import Author, RatedMessage, rate
 from corotui.logs.errors.failure_logs import DAEMON_TAGS, NOISY_PROGRAMS
 from corotui.logs.errors.last_errors import explanatory_weight, stated_gravity, without_decoration
-from corotui.logs.errors.quotes import Gravity
+from corotui.logs.errors.quotes import JUST_BEFORE, Gravity, Quote, Voice
 from corotui.logs.errors.summary import explain_log_line
 from corotui.logs.errors.unread_lines import LineKind, classify
 from corotui.logs.formats import split_message
@@ -140,6 +140,21 @@ class LoggedError:
     def time_text(self) -> str:
         """The time as the log has it, or ""."""
         return "" if self.at is None else time.strftime("%b %d %H:%M:%S", time.gmtime(self.at))
+
+    def as_quote(self, failed_at: float) -> Quote:
+        """Return the error as the query on a node gives it. `failed_at` is on the same scale as `at`."""
+        message = self.message
+        rating = message.gravity
+        voice = Voice.PROGRAM
+        if message.program == "kernel":  # it logs about the whole machine
+            voice = Voice.KERNEL
+            rating = min(rating, Gravity.ERROR)
+        elif message.program == "systemd":
+            voice = Voice.SYSTEMD
+        elif message.author is Author.AGENT:
+            voice = Voice.AGENT if message.program else Voice.AGENT_OUTPUT
+        is_old = self.at is not None and self.at < failed_at - JUST_BEFORE
+        return Quote(self.quote, self.line.source, rating, voice=voice, is_old=is_old)
 
     def is_near(self, other: LoggedError) -> bool:
         """True if both may belong to one failure."""
