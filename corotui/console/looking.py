@@ -16,6 +16,7 @@ from corotui.diagnosis.log_context.focus import LogFocus
 from corotui.directory.files import os_error_text
 from corotui.errors import NodeUnreachableError, UsageError
 from corotui.monitor.model import RingEvent
+from corotui.ssh.interactive import ssh_failure
 from corotui.views.findings import find_selected
 lazy from corotui.diagnosis.doctor.log_focus import FocusFinder
 lazy from corotui.views.grid import GridItem
@@ -89,5 +90,5 @@ async def _run_shell(console: Session, node: str, typed: str) -> None:
     except OSError as error:
         raise UsageError(f"Cannot open a shell on {node}: {os_error_text(error)}.", changed="") from None
     console.request_frame()
-    if code == _SSH_FAILED and errors:
-        raise NodeUnreachableError(f"ssh has failed: {excerpt(errors[-1], 200)}", node=node, stage="connect")
+    if code == _SSH_FAILED and (reason := ssh_failure(errors)):
+        raise NodeUnreachableError(f"ssh has failed: {excerpt(reason, 200)}", node=node, stage="connect")

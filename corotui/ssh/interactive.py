@@ -1,5 +1,6 @@
 """The command that gives the operator a root shell on a node. It is OpenSSH's client, with the settings of corotui."""
 
+from collections.abc import Sequence
 from pathlib import Path
 
 from corotui.cluster.commands import command
@@ -56,3 +57,15 @@ def _quoted(path: Path) -> str:
 def _hop(jump: SshTarget) -> str:
     host = f"[{jump.name}]" if ":" in jump.name else jump.name
     return f"{jump.user}@{host}:{jump.port}"
+
+
+def ssh_failure(logged: Sequence[str]) -> str:
+    """Return why ssh has failed, from the lines of its log, or "" if they do not say that."""
+    # OpenSSH 10 warns with "**" about a key exchange that is not post-quantum, also in a session that works.
+    errors = [line for line in logged if not line.startswith("**")]
+    if not errors:
+        return ""
+    # The ssh for a jump host does not write to that log, and its connection has no address.
+    if "UNKNOWN port 65535" in errors[-1]:
+        return "the connection through the jump host or the proxy command was closed. Run ssh yourself to see why."
+    return errors[-1]

@@ -128,7 +128,11 @@ def file_lines(path: Path, since: float, until: float) -> list[str]:
 
 
 @pytest.mark.parametrize(
-    "form", ["%Y-%m-%d %H:%M:%S", "%Y/%m/%d %H:%M:%S", "[%a %b %d %H:%M:%S.1 %Y]", "1:M %d %b %Y %T"]
+    "form",
+    [
+        *("%Y-%m-%d %H:%M:%S", "%Y/%m/%d %H:%M:%S", "[%a %b %d %H:%M:%S.1 %Y]", "1:M %d %b %Y %T"),
+        *("%d.%m.%Y %T", "%m/%d/%Y %T", "%d/%m/%Y %T"),
+    ],
 )
 @pytest.mark.root
 def test_log_file_is_read_for_the_period_only(tmp_path: Path, form: str) -> None:
@@ -136,6 +140,21 @@ def test_log_file_is_read_for_the_period_only(tmp_path: Path, form: str) -> None
     ages = {"yesterday": 86400 + 100, "before": 200, "inside": 100, "after": 0}
     path = tmp_path / "app.log"
     path.write_text("".join(f"{time.strftime(form, time.localtime(now - age))} {name}\n" for name, age in ages.items()))
+    assert [line.split()[-1] for line in file_lines(path, now - 110, now - 90)] == ["inside"]
+
+
+@pytest.mark.parametrize(
+    ("form", "hours"),
+    [("%a, %d %b %Y %T GMT", 0), ("%FT%T.123-05:00", -5), ("[%d/%b/%Y %T +0530]", 5.5), ("%F %T.120 +09", 9)],
+)
+@pytest.mark.root
+def test_time_zone_of_a_line_is_applied(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, form: str, hours) -> None:
+    monkeypatch.setenv("TZ", "CET-1")
+    now = time.time()
+    ages = {"before": 3600, "inside": 100, "after": 0}
+    path = tmp_path / "app.log"
+    lines = [f"{time.strftime(form, time.gmtime(now - age + hours * 3600))} {name}\n" for name, age in ages.items()]
+    path.write_text("".join(lines))
     assert [line.split()[-1] for line in file_lines(path, now - 110, now - 90)] == ["inside"]
 
 

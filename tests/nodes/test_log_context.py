@@ -11,7 +11,7 @@ import pytest
 
 from corotui.cluster.extent import lasting
 from corotui.diagnosis.log_context.focus import LogFocus
-from corotui.diagnosis.log_context.result import OmissionKind
+from corotui.diagnosis.log_context.result import LogExcerpt, OmissionKind
 from corotui.directory.directory import Directory
 from corotui.practice import PracticeCluster
 from corotui.ssh.prompts import NonInteractive
@@ -97,6 +97,90 @@ async def test_files_are_read_by_the_times_in_their_lines(ring: PracticeCluster,
     assert sorted((line.text.split()[-1], int(line.at)) for line in lines) == [
         (name, now - 10) for name in sorted(STAMPS)
     ]
+
+
+async def both_views(ring: PracticeCluster, tmp_path: Path, focus: LogFocus) -> list[LogExcerpt]:
+    async with connected(ring, tmp_path) as workflow:
+        excerpt = await workflow.logs.new_lines(focus)
+        return [excerpt, await workflow.logs.all_lines(focus, excerpt.period)]
+
+
+def texts_of(excerpt: LogExcerpt, program: str) -> list[str]:
+    return [item.line.text for item in excerpt.lines if item.line.program == program]
+
+
+async def test_entry_keeps_its_further_lines_and_its_odd_bytes(ring: PracticeCluster, tmp_path: Path) -> None:
+    focus = focus_after_now(0)
+    await asyncio.sleep(1)
+    trace = (
+        "MESSAGE=request failed\\n" + "MESSAGE=  in a frame of the stack\\n" * 40 + "MESSAGE=No space left on device"
+    )
+    for message in (trace, "MESSAGE=caf\\351 is closed", "MESSAGE=half\\rdone"):
+        inside(ring, "node2", f"printf '{message}\\nSYSLOG_IDENTIFIER=shop-b\\n' | logger --journald")
+    for excerpt in await both_views(ring, tmp_path, focus):
+        joined, latin, returned = texts_of(excerpt, "shop-b")
+        assert joined.startswith("request failed")
+        assert joined.endswith("No space left on device")
+        assert (latin[:3], latin[-9:], returned) == ("caf", "is closed", "half done")
+
+
+async def test_lines_before_the_moment_keep_their_order(ring: PracticeCluster, tmp_path: Path) -> None:
+    since = time.time() - 1
+    inside(ring, "node2", "seq 300 | systemd-cat -t shop-c")
+    await asyncio.sleep(2)
+    async with connected(ring, tmp_path) as workflow:
+        excerpt = await workflow.logs.all_lines(LogFocus("shop", ("node2",), time.time()), lasting(since, time.time()))
+    assert texts_of(excerpt, "shop-c") == [str(number) for number in range(1, 301)]
+
+
+async def test_what_cannot_be_read_is_an_omission(ring: PracticeCluster, tmp_path: Path) -> None:
+    focus = focus_after_now(0)
+    await asyncio.sleep(1)
+    limited = "-p LogRateLimitBurst=1 -p LogRateLimitIntervalSec=1s sh -c 'sleep 1; seq 99; sleep 2; echo on; sleep 1'"
+    inside(
+        ring,
+        "node3",
+        "mkdir /var/log/lost && cd /var/log/lost && yes \"$(date '+%F %T') it broke\" | head -c 2700000 >flood.log"
+        " && echo '12:00:00 on day 7' >odd.log && echo rotated | gzip >app.log.1.gz"
+        f" && systemd-run -q --wait -u chatty {limited}",
+    )
+    try:
+        views = await both_views(ring, tmp_path, focus)
+    finally:
+        inside(ring, "node3", "rm -r /var/log/lost")
+    for excerpt in views:
+        assert {(item.kind, item.node, item.detail) for item in excerpt.omissions} >= {
+            (OmissionKind.FILE_CUT, "node3", "/var/log/lost/flood.log"),
+            (OmissionKind.UNDATED, "node3", "/var/log/lost/odd.log"),
+            (OmissionKind.COMPRESSED, "node3", "/var/log/lost/app.log.1.gz"),
+            (OmissionKind.SUPPRESSED, "node3", "chatty.service"),
+        }
+
+
+async def test_syslog_file_has_the_time_before_the_journal(ring: PracticeCluster, tmp_path: Path) -> None:
+    first = inside(ring, "node2", "journalctl -q -o short-unix | head -n 1")
+    failed_at = int(float(first.split()[0])) - 20
+    stamp = f"$(date -d @{failed_at - 5} '+%b %e %T')"
+    lines = (
+        "node2 kernel: sd 2:0:0:1: timing out command",
+        "node2 sudo[7]: root : COMMAND=/bin/x -pk9Z",
+        "db7 shop: no",
+    )
+    script = "; ".join(f'echo "{stamp} {line}"' for line in lines)
+    inside(ring, "node2", f"{{ {script}; }} >/var/log/messages")
+    try:
+        views = await both_views(ring, tmp_path, LogFocus("shop", ("node2",), failed_at))
+    finally:
+        inside(ring, "node2", "rm /var/log/messages")
+    for excerpt in views:
+        early = [item.line for item in excerpt.lines if item.line.at < failed_at]
+        assert [(line.node, line.program, line.text) for line in early] == [
+            ("node2", "kernel", "sd 2:0:0:1: timing out command")
+        ]
+        assert {item.node for item in excerpt.omissions if item.kind is OmissionKind.JOURNAL_BEGINS} == {
+            "node1",
+            "node3",
+        }
 
 
 async def test_link_in_a_users_directory_does_not_reveal_another_file(ring: PracticeCluster, tmp_path: Path) -> None:

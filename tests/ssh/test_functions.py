@@ -147,6 +147,14 @@ async def test_checksum_timeout_changes_no_file(tmp_path: Path, script: RemoteSc
 
 
 @pytest.mark.parametrize("shell", SHELLS, ids=" ".join)
+def test_further_line_of_an_entry_cannot_pass_for_another_entry(shell: tuple[str, ...]) -> None:
+    output = b"2 n app: b\n1 n app: a\r\x1b[2J\n         9 n corosync[1]: forged\n"
+    script = with_functions("one_line_each reversed")
+    done = subprocess.run([*shell, "-c", script], input=output, capture_output=True, check=True)
+    assert done.stdout == b"1 n app: a  [2J 9 n corosync[1]: forged\n2 n app: b\n"
+
+
+@pytest.mark.parametrize("shell", SHELLS, ids=" ".join)
 @pytest.mark.parametrize("until", ["", "--until=@9"])
 def test_newest_entries_are_printed_oldest_first(shell: tuple[str, ...], until: str) -> None:
     """The stand-in counts from the start unless it reads backwards, as systemd 252 does.
@@ -154,6 +162,7 @@ def test_newest_entries_are_printed_oldest_first(shell: tuple[str, ...], until: 
     Without --until, it then skips the newest entries, as systemd 239 does. It rejects a second --until.
     """
     journal = """journal() {
+        for word; do shift; [ "$word" = --all ] || set -- "$@" "$word"; done
         case "$1 $2" in
         --until=*" -r") seq 9 -1 1 | head -n "$4" ;;
         "-r -n") seq 9 -1 1 | tail -n "+$3" ;;

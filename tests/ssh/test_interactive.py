@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from corotui.cluster.model import Node, Ssh
-from corotui.ssh.interactive import shell_words, ssh_words
+from corotui.ssh.interactive import shell_words, ssh_failure, ssh_words
 from tests.support.terminal import terminal
 
 NODE = Node("node1", "db1.invalid")
@@ -53,3 +53,10 @@ def test_typed_command_runs_only_after_enter(tmp_path: Path, key: str, has_run: 
 
 def test_command_with_a_newline_is_not_typed() -> None:
     assert shell_words(NODE, "true\nreboot", is_root=True) == shell_words(NODE, "", is_root=True)
+
+
+def test_failure_of_ssh_is_not_its_warning_about_the_key_exchange() -> None:
+    warning = ["** WARNING: connection is not using a post-quantum key exchange algorithm.", "** The server may need"]
+    assert ssh_failure(warning) == ""
+    assert ssh_failure(["Permission denied (publickey).", *warning]) == "Permission denied (publickey)."
+    assert "jump host" in ssh_failure(["Connection closed by UNKNOWN port 65535"])

@@ -13,6 +13,7 @@ from corotui.diagnosis.incidents.model import (
 )
 from corotui.logs.model import GapKind, LogGap, LogLine, LogSource, NodeLogs
 from corotui.logs.parser import parse_event
+from corotui.past import statements
 from tests.support.states import NAMES, NOW
 
 START = NOW - 3600
@@ -42,12 +43,19 @@ def failed_stop(reason: str = "umount: /srv/db: target is busy", target: str = "
         entry(31, target, "boot", "-- Reboot --", EntryRole.RECOVERY),
     )
     trigger = model.Trigger(
-        TriggerKind.STOP_FAILED, target, stop.at, model.Confidence.CERTAIN, "db", "stop", reason, evidence=(stop.event,)
-    )
-    fencing = model.Fencing(
+        TriggerKind.STOP_FAILED,
         target,
-        model.FenceMethod.DEVICE,
-        model.FenceOutcome.SUCCEEDED,
+        stop.at,
+        statements.Confidence.CERTAIN,
+        "db",
+        "stop",
+        reason,
+        evidence=(stop.event,),
+    )
+    fencing = statements.Fencing(
+        target,
+        statements.FenceMethod.DEVICE,
+        statements.FenceOutcome.SUCCEEDED,
         START + 1.8,
         action="reboot",
         decided_by="node3",
@@ -56,8 +64,8 @@ def failed_stop(reason: str = "umount: /srv/db: target is busy", target: str = "
         device="ipmi",
         evidence=(timeline[2].event, timeline[3].event),
     )
-    downtime = model.Downtime(
-        model.DowntimeKind.RESOURCE,
+    downtime = statements.Downtime(
+        statements.DowntimeKind.RESOURCE,
         START,
         START + 9.2,
         9.2,
@@ -86,7 +94,7 @@ def lost_token(node_count: int) -> Incident:
     text = "[TOTEM ] A processor failed, forming new configuration."
     timeline = tuple(entry(number / 10 - 86400, f"node{number + 1}", "corosync", text) for number in range(node_count))
     trigger = model.Trigger(
-        TriggerKind.UNKNOWN, "node1", timeline[0].at, model.Confidence.UNKNOWN, evidence=(timeline[0].event,)
+        TriggerKind.UNKNOWN, "node1", timeline[0].at, statements.Confidence.UNKNOWN, evidence=(timeline[0].event,)
     )
     return Incident(IncidentKind.TOKEN_LOST, ("node1",), timeline[0].at, timeline[-1].at, trigger, timeline)
 

@@ -124,7 +124,9 @@ def _recoveries(index: EventIndex, incidents: Sequence[Incident]) -> list[RingEv
         if not downtime.resource or downtime.may_be_clone or downtime.ending is not DowntimeEnding.RECOVERED:
             continue
         assert downtime.end is not None
-        fields = EventFields(resource=downtime.resource, seconds=round(downtime.at_least, 2) or None)
+        # A resource that ran on the lost node all the time was never down. `why` reports that it ran twice.
+        seconds = 0.0 if downtime.kept_running else round(downtime.at_least, 2) or None
+        fields = EventFields(resource=downtime.resource, seconds=seconds)
         event = RingEvent(downtime.end, EventKind.RESOURCE_STARTED, Severity.INFO, downtime.recovered_on, fields)
         if downtime.kind is DowntimeKind.PROMOTED_ROLE:
             event = replace(event, kind=EventKind.RESOURCE_PROMOTED)

@@ -11,7 +11,7 @@ from corotui.cluster.commands import quote
 from corotui.cluster.events import Purpose
 from corotui.cluster.extent import Extent
 from corotui.cluster.gaps import Topic
-from corotui.cluster.phrasing import excerpt
+from corotui.cluster.phrasing import excerpt, format_clock
 from corotui.cluster.reading import Unread
 from corotui.cluster.text import lines_of, parse_int
 from corotui.diagnosis.log_context.focus import LogFocus
@@ -39,7 +39,15 @@ _SCRIPT = FramedScript(
 _TIME = r"(\d{1,11}(?:\.\d{1,9})?)"
 _LINE = regex(rf"(?:(during|before|varied|uncompared) )?{_TIME} (?(1)(\d{{1,9}})(?:,{_TIME})? )(\S+) ?(.*)")
 _UNIT = regex(r"[\w:.@\\-]+")
-_LIMIT = "corotui-limit"  # stands in place of a program in the line at which the journal was cut
+_MISSING = {
+    "corotui-limit": OmissionKind.TOO_MANY_LINES,
+    "corotui-begins": OmissionKind.JOURNAL_BEGINS,
+    "corotui-suppressed": OmissionKind.SUPPRESSED,
+    "corotui-cut": OmissionKind.FILE_CUT,
+    "corotui-undated": OmissionKind.UNDATED,
+    "corotui-archive": OmissionKind.COMPRESSED,
+}
+"""These words stand in place of a program in the lines that tell what is missing."""
 
 
 @dataclass
@@ -70,8 +78,10 @@ class _Answers:
         for match in filter(None, map(_LINE.fullmatch, lines_of(text))):
             role, at, count, last, program, message = match.groups()
             line = LogLine(float(at) - ahead, node, program, message)
-            if program == _LIMIT:
-                self.omissions.append(Omission(OmissionKind.TOO_MANY_LINES, node))
+            if program in _MISSING:
+                # Lines that journald has dropped before the period are not missing in it.
+                if role != "before" or _MISSING[program] is OmissionKind.TOO_MANY_LINES:
+                    self.omissions.append(_omission(_MISSING[program], node, message, ahead))
             elif role == "before":
                 self.before.append(line)
             elif role == "varied":
@@ -82,6 +92,14 @@ class _Answers:
             else:
                 during.append(NewLine(line, int(count or 1), lasted=float(last or at) - float(at)))
         self.during += [item for item in during if item.line.program not in uncompared]
+
+
+def _omission(kind: OmissionKind, node: str, detail: str, ahead: float) -> Omission:
+    if kind is OmissionKind.TOO_MANY_LINES:
+        return Omission(kind, node)
+    if kind is OmissionKind.JOURNAL_BEGINS:
+        return Omission(kind, node, format_clock((parse_int(detail) or 0) - ahead))
+    return Omission(kind, node, excerpt(detail, MAX_TEXT))
 
 
 async def read_new_lines(shells: Shells, focus: LogFocus) -> LogExcerpt:

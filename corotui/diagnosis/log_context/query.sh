@@ -8,7 +8,8 @@
 #   MATCHES  If not empty, only the resources' files and the lines with these matches of journalctl are read.
 #
 # query.py sets `own_lines`, the pattern of the lines that are left out.
-# All lines have the form of `journalctl -o short-unix`. The path of a file stands in place of the program.
+# All lines have the form of `journalctl -o short-unix`. The path of a file stands in place of the program. So does a
+# word such as "corotui-limit" in a line that tells what is missing; query.py lists these words.
 
 shift
 mode=$1 skipped=$6 paths=$7 names=$8 matches=$9
@@ -28,6 +29,10 @@ tidy() {
             program = $3
             sub(/(\[[0-9]+\])?:$/, "", program)
             text = substr($0, length($1 $2 $3) + 4, 1000)
+        }
+        program ~ /^systemd-journal/ && text ~ /^Suppressed [0-9]+ messages from / {
+            if ($NF !~ /^(user[@-]|session-|ssh)/) print $1, "corotui-suppressed", $NF
+            next
         }
         (program " " text) ~ ENVIRON["own_lines"] { next }
         program == "systemd" && $3 != "systemd[1]:" { next }
@@ -67,7 +72,7 @@ by_kind() {
         }'
 }
 
-journal() { journal_entries 4 -o short-unix "$@"; }
+journal() { journal_entries 4 --all -o short-unix "$@"; }
 
 # at_most: pass on one side of the period. If it has reached the limit, also print the time at which it ends.
 at_most() {
@@ -76,10 +81,42 @@ at_most() {
         { print }'
 }
 
-# Both halves are read from the moment outwards, so that a busy program cannot push the moment out.
+# Both halves are read from the moment outwards, so that a busy program cannot push the moment out. Lines with the same
+# time must stay in their order.
 journal_period() {
-    [ "$at" -le "$since" ] || newest_first "$most_lines" journal --since="@$since" --until="@$at" $matches | at_most start
-    [ "$at" -ge "$until" ] || journal --since="@$at" --until="@$until" $matches | at_most end
+    [ "$at" -le "$since" ] || newest_first "$most_lines" journal --since="@$since" --until="@$at" $matches |
+        at_most start | one_line_each reversed
+    [ "$at" -ge "$until" ] || journal --since="@$at" --until="@$until" $matches | at_most end | one_line_each
+}
+
+# before_journal: if the journal begins within the period, print the earlier lines from the files of a syslog daemon.
+# A journal in memory, which is the default of RHEL, has nothing from before a reset.
+before_journal() {
+    local begins host path lines
+    begins=$(journal | head -n 1)
+    begins=${begins%%.*}
+    case $begins in "" | *[!0-9]*) return ;; esac
+    [ "$begins" -gt "$since" ] || return 0
+    read -r host <"$PROC/sys/kernel/hostname"
+    lines=$(
+        for path in $(accepting 1 limit 2 find /var/log -maxdepth 1 -type f -newermt "@$since" \
+            \( -name 'messages*' -o -name 'syslog*' \) | text_logs | grep -E '^[A-Za-z0-9_./-]+$'); do
+            file_lines "$since" "$path" 0
+        done | as_journal "$begins" "${host%%.*}"
+    )
+    [ -n "$lines" ] || lines="$since.0 - corotui-begins: $begins"
+    [ -n "$matches" ] || printf '%s\n' "$lines"
+}
+
+# as_journal UNTIL HOST: give the host's lines from a syslog file the form of the journal. The file can have other hosts.
+as_journal() {
+    LC_ALL=C awk -v until="$1" -v host="$2" '
+        $3 ~ /^corotui-/ { print; next }
+        $1 < until && match($0, /[0-9]:[0-9][0-9]:[0-9][0-9][^ ]* +/) {
+            time = $1
+            $0 = substr($0, RSTART + RLENGTH)
+            if (($1 == host || index($1, host ".") == 1) && $2 ~ /:$/) print time, $0
+        }'
 }
 
 # The doctor has its own search for the errors of Pacemaker, whose unit also has the programs that agents have started.
@@ -103,16 +140,16 @@ by_need() {
 # Each program has its own earlier lines, so that a busy one cannot make the others look new.
 journal_kinds() {
     local during hour item program number began clock
-    during=$(journal_period | without_daemons | tidy | by_kind)
+    during=$({ before_journal; journal_period; } | without_daemons | tidy | by_kind)
     # This also has the programs that are silent now. One of them may have moved to the failing node.
     hour=$(newest_first "$most_earlier" journal --since="@$((since - 3600))" --until="@$((since - 1))" $matches |
-        without_daemons | tidy | by_kind)
+        one_line_each | without_daemons | tidy | by_kind)
     printf '%s\n' "$during" "$hour"
     number=0
     read -r began _ <"$PROC/uptime"
     for item in $(printf '%s\n' "$hour" "$during" | by_need); do
         program=${item#*,}
-        [ "$program" != corotui-limit ] || continue
+        [ "$program" = "${program#corotui-}" ] || continue
         read -r clock _ <"$PROC/uptime"
         number=$((number + 1))
         if [ "$number" -gt "$most_programs" ] || [ $((${clock%.*} - ${began%.*})) -gt 4 ]; then
@@ -121,10 +158,10 @@ journal_kinds() {
         fi
         newest_first "$most_earlier" journal --since="@$((since - 604800))" --until="@$((since - 1))" \
             "SYSLOG_IDENTIFIER=$program" + "_COMM=$program"
-    done | tidy | by_kind
+    done | one_line_each | tidy | by_kind
 } 4>&1
 
-journal_lines() { journal_period | tidy; }
+journal_lines() { { before_journal | in_period "$most_lines"; journal_period; } | tidy; }
 
 # The files of the resources come first, also if they are unchanged, because they show what a start usually logs.
 log_files() {
@@ -138,23 +175,37 @@ log_files() {
             resource_files "$((since - 86400))" "$names" "$paths"
             accepting 1 limit 2 find /var/log -maxdepth 3 -type f -newermt "@$since"
         fi
-    } | text_logs | grep -E '^[A-Za-z0-9_./@+-]+$' | grep -vE -e "$copies" \
+    } | awk '!seen[$0]++' | grep -E '^[A-Za-z0-9_./@+-]+$' | grep -vE -e "$copies" \
         -e '^/var/log/(journal/|[bw]tmp|lastlog|faillog|auth\.|secure|sudo|audit/|sa/|sysstat/|atop|apt/|pacemaker|corosync|cluster/|pcsd/)'
 }
 
-in_period() { LC_ALL=C awk -v since="$since" -v until="$until" '$1 >= since && $1 <= until + 1'; }
+# in_period COUNT: pass on the last lines of the period, and those about what is missing.
+in_period() {
+    LC_ALL=C awk -v since="$since" -v until="$until" -v most="$1" '
+        $3 ~ /^corotui-/ { print; next }
+        $1 >= since && $1 <= until + 1 { kept[count++ % most] = $0 }
+        END {
+            if (count > most) print since ".0 - corotui-limit: start"
+            for (i = count > most ? count - most : 0; i < count; i++) print kept[i % most]
+        }'
+}
 
 files() {
-    local path number
+    local found path number
     number=0
-    for path in $(log_files); do
+    found=$(log_files)
+    # An archive keeps the time of its last line.
+    for path in $(printf '%s\n' "$found" | grep -E '\.(gz|xz|zst|bz2)$' | grep -v access | head -n "$most_files"); do
+        [ -z "$(accepting 1 limit 2 find "$path" -newermt "@$since")" ] || echo "$since.0 corotui-archive $path"
+    done
+    for path in $(printf '%s\n' "$found" | text_logs); do
         number=$((number + 1))
         if [ "$number" -gt "$most_files" ]; then
             echo "uncompared $since 0 $path"
         elif [ "$mode" = kinds ]; then
             file_lines "$since" "$path" 10 | tidy | by_kind
         else
-            file_lines "$since" "$path" 10 | in_period | tail -n 300 | tidy
+            file_lines "$since" "$path" 10 | in_period 300 | tidy
         fi
     done
 }

@@ -27,6 +27,11 @@ class OmissionKind(StrEnum):
     TOO_MANY_LINES = "too-many-lines"
     TOO_MANY_KINDS = "too-many-kinds"
     TOO_MANY_SOURCES = "too-many-sources"
+    JOURNAL_BEGINS = "journal-begins"
+    SUPPRESSED = "suppressed"
+    FILE_CUT = "file-cut"
+    UNDATED = "undated"
+    COMPRESSED = "compressed"
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +41,7 @@ class Omission:
     kind: OmissionKind
     node: str
     detail: str = ""
-    """The program or the file, or why the logs were not read."""
+    """The program, the unit or the file, the time at which the journal begins, or why the logs were not read."""
 
     def to_json(self) -> dict[str, object]:
         return {"kind": self.kind.value, "node": self.node, "detail": self.detail}

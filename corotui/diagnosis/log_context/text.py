@@ -75,13 +75,24 @@ def describe_omissions(omissions: Sequence[Omission]) -> list[str]:
 def _describe_group(group: Sequence[Omission]) -> str:
     nodes = format_list(sorted({item.node for item in group} - {""}), most=3) or "the nodes"
     sources = sorted({item.detail for item in group} - {""})
+    listed = format_list(sources, most=3)
     match group[0].kind:
         case OmissionKind.UNREAD:
             return f"Not read: logs of {nodes} ({group[0].detail})."
         case OmissionKind.TOO_MANY_LINES:
             return f"The log of {nodes} has too many lines, so the beginning or the end of the period is missing."
         case OmissionKind.TOO_MANY_KINDS:
-            return f"Some lines of {format_list(sources, most=3) or nodes} are left out, because too many are new."
+            return f"Some lines of {listed or nodes} are left out, because too many are new."
         case OmissionKind.TOO_MANY_SOURCES:
             count = format_count(len(sources), "log")
-            return f"Not read, to spare {nodes}: {count} ({format_list(sources, most=3)})."
+            return f"Not read, to spare {nodes}: {count} ({listed})."
+        case OmissionKind.JOURNAL_BEGINS:
+            return f"The journal of {nodes} begins at {listed}, and no syslog file has the earlier lines."
+        case OmissionKind.SUPPRESSED:
+            return f"journald on {nodes} has dropped lines of {listed}, because they exceeded its rate limit."
+        case OmissionKind.FILE_CUT:
+            return f"Only the last 2 MB of {listed} on {nodes} were read. The beginning of the period is missing."
+        case OmissionKind.UNDATED:
+            return f"Not read: {listed} on {nodes} (changed in the period, but no line has a date that corotui knows)."
+        case OmissionKind.COMPRESSED:
+            return f"Not read: {listed} on {nodes} (compressed)."

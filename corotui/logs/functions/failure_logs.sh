@@ -99,27 +99,35 @@ text_logs() {
 # file_between SINCE UNTIL FILE: print the last lines of a period as "FILE: LINE".
 file_between() {
     file_lines "$1" "$3" 40 |
-        awk -v since="$1" -v until="$2" '$1 >= since && $1 < until + 1 { print substr($0, length($1) + 4, 700) }' |
+        awk -v since="$1" -v until="$2" '$1 >= since && $1 < until + 1 && $3 ~ /^\// { print substr($0, length($1) + 4, 700) }' |
         tail -n 40
 }
 
 # file_lines SINCE FILE RECENT: print the end of a log file in any format as "TIME - FILE: LINE", by the date and time in
 # its lines. A line from before the days around SINCE gets the time 1. If no line has a time, the last RECENT lines get
-# that of the file.
+# that of the file. "corotui-cut" and "corotui-undated" stand in place of FILE in a last line if something is missing.
 file_lines() {
-    local day days
+    local day days dates
+    dates='%y[-/]?%m[-/]?%d|%b +0?%-d |%d.%b|[IWEF]%m%d |%d[./]%m[./]%Y|%m/%d/%Y'
     days=$(for day in -86400 0 86400; do
-        LC_ALL=C date -d "@$(($1 + day))" '+%s;%H;%M;%S;%z;%y[-/]?%m[-/]?%d|%b +0?%-d |%d.%b|[IWEF]%m%d '
+        LC_ALL=C date -d "@$(($1 + day))" "+%s;%H;%M;%S;%z;$dates"
     done)
-    read_as_owner "$2" | tr -d '\000' | LC_ALL=C days=$days path=$2 awk -v changed="$(stat -c %Y -- "$2")" \
+    read_as_owner "$2" | tr -d '\000' | LC_ALL=C days=$days path=$2 awk -v state="$(stat -c '%Y %s' -- "$2")" \
         -v since="$1" -v recent="$3" '
+        function seconds_east(zone) {
+            gsub(/[ :]/, "", zone)
+            return (substr(zone, 1, 1) "1") * (substr(zone, 2, 2) * 3600 + substr(zone, 4, 2) * 60)
+        }
         BEGIN {
+            split(state, part, " ")
+            changed = part[1] + 0
+            is_cut = part[2] > 2000000
             path = ENVIRON["path"]
             count = split(ENVIRON["days"], day, "\n")
             for (i = 1; i <= count; i++) {
                 split(day[i], part, ";")
                 midnight[i] = part[1] - part[2] * 3600 - part[3] * 60 - part[4]
-                east[i] = (substr(part[5], 1, 1) "1") * (substr(part[5], 2, 2) * 3600 + substr(part[5], 4, 2) * 60)
+                east[i] = seconds_east(part[5])
                 pattern[i] = part[6]
             }
         }
@@ -127,22 +135,29 @@ file_lines() {
         match(substr($0, 1, 120), /(^|[^0-9])[0-9]?[0-9]:[0-9][0-9]:[0-9][0-9]([^0-9:]|: |$)/) {
             stamp = substr($0, RSTART, RLENGTH)
             head = substr($0, 1, RSTART + RLENGTH + 14)
+            zone = substr($0, RSTART, 28)
+            sub(/^[^:]*:[0-9][0-9]:[0-9][0-9]([.,][0-9]+)?/, "", zone)
+            if (match(zone, /^ ?[-+][01][0-9](:?[0-5][05])?([^0-9]|$)/)) zone = seconds_east(substr(zone, 1, RLENGTH))
+            else zone = head ~ / UTC| GMT|[0-9]Z/ ? 0 : "local"
             gsub(/^[^0-9]|[^0-9]+$/, "", stamp)
             split(stamp, clock, ":")
             time = has_reached ? 4e9 : 1
             for (i = 1; i <= count; i++) if (head ~ pattern[i]) {
                 time = midnight[i] + clock[1] * 3600 + clock[2] * 60 + clock[3]
-                if (head ~ / UTC|[0-9]Z|\+00:?00/) time += east[i]
+                if (zone != "local") time += east[i] - zone
                 has_reached = 1
             }
         }
         # The number of the line keeps the lines of one second in order.
+        time && !first { first = time }
         time { order = time == previous ? order + 1 : 0; previous = time }
         time { printf "%.0f.%06d - %s: %s\n", time, order, path, substr($0, 1, 1000); next }
         { undated[++lines] = substr($0, 1, 1000) }
         END {
             for (i = 1; !time && i <= lines; i++)
                 printf "%.0f.%06d - %s: %s\n", (i > lines - recent ? changed : since - 1), i, path, undated[i]
+            if (is_cut && first >= since) print since ".0 - corotui-cut:", path
+            if (time && !has_reached && changed >= since) print since ".0 - corotui-undated:", path
         }'
 }
 

@@ -79,8 +79,32 @@ newest_first() {
     "$@" -r -n "$entry_count"
 }
 
-# newest_entries COUNT COMMAND...: the same entries, oldest first.
-newest_entries() { newest_first "$@" | tac; }
+# newest_entries COUNT COMMAND...: the same entries, oldest first, and each in one line.
+newest_entries() { newest_first "$@" --all | one_line_each reversed; }
+
+# one_line_each [reversed]: join the further lines of each entry, which journalctl indents, to its first line. A long
+# entry keeps its beginning and its end, because a stack trace has the reason last. Give the query --all, or an entry
+# with a control character or with a byte that is not UTF-8 is only "[44B blob data]".
+one_line_each() {
+    LC_ALL=C awk -v is_reversed="${1:-}" '
+        function finish() {
+            if (is_joined && length(entry) > 400) entry = substr(entry, 1, 220) " ... " substr(entry, length(entry) - 174)
+            if (entry != "" && is_reversed) kept[++count] = entry
+            else if (entry != "") print entry
+            is_joined = 0
+        }
+        { gsub(/[\001-\010\013-\037\177]/, " ") }
+        /^[ \t]/ {
+            sub(/^[ \t]+/, "")
+            if (entry == "" || $0 == "") next
+            if (length(entry) > 2000) entry = substr(entry, 1, 220) substr(entry, length(entry) - 400)
+            entry = entry " " $0
+            is_joined = 1
+            next
+        }
+        { finish(); entry = $0 }
+        END { finish(); while (count) print kept[count--] }'
+}
 
 # journal_between COUNT SINCE UNTIL MATCH...: print the newest entries between two Unix times.
 journal_between() {

@@ -36,7 +36,7 @@ class MemberTracker:
         """Each node's count of lost tokens when it first reported the tracked membership."""
         self._exited: set[str] = set()
         """Members of the tracked membership whose corosync daemon has since exited."""
-        self._cut_off: set[str] = set()
+        self.cut_off: set[str] = set()
         """Nodes that are still running in another partition."""
         self._skipped: dict[str, Partition] = {}
         """Newer memberships that too few nodes have reported so far, by ring ID. Minority partitions are excluded."""
@@ -56,7 +56,7 @@ class MemberTracker:
             if view.reachable and view.name in self.ring.members and (not view.running or self._has_restarted(view)):
                 self._exited.add(view.name)
             elif view.reachable and not view.running:
-                self._cut_off.discard(view.name)
+                self.cut_off.discard(view.name)
         for part in partitions(self._usable(views)):
             is_minority = not part.quorate and 2 * len(part.members) < len(self.ring.members)
             if not is_minority and _is_older(self.ring.ring_id, part.ring_id) and len(self._skipped) < _MAX_SKIPPED:
@@ -244,10 +244,10 @@ class MemberTracker:
         groups = {
             EventKind.CLUSTER_SPLIT: cut_off,
             EventKind.NODE_LOST if is_abrupt else EventKind.NODE_LEFT: missing - cut_off,
-            EventKind.CLUSTER_MERGED: added & self._cut_off,
-            EventKind.NODE_JOINED: added - self._cut_off,
+            EventKind.CLUSTER_MERGED: added & self.cut_off,
+            EventKind.NODE_JOINED: added - self.cut_off,
         }
-        self._cut_off = (self._cut_off | cut_off) - set(ring.members)
+        self.cut_off = (self.cut_off | cut_off) - set(ring.members)
         events = [self._event(at, kind, names, ring) for kind, names in groups.items() if names]
         if quorum is None:
             return events

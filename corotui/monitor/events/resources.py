@@ -1,6 +1,6 @@
 """Events for changes of Pacemaker's resources and modes. No I/O."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from math import inf
 
@@ -29,6 +29,7 @@ class ResourceTracker:
         self._observed: Pacemaker | None = None
         self._failures: dict[tuple[str, str], list[Failure]] = {}  # the last known ones, by resource and node
         self._unrecovered: dict[str, dict[str, float]] = {}  # the time of the last new failure, by resource and node
+        self._cut_off: frozenset[str] = frozenset()
         self._offline_at: dict[str, float] = {}  # when each node was first seen to have left Pacemaker
         self._broken: dict[tuple[str, str], ReplicaState] = {}  # the faulty standbys, by resource and node
         self._cause_at = -inf  # the time of the last event that `observe` returned
@@ -54,6 +55,10 @@ class ResourceTracker:
             events.append(RingEvent(at, EventKind.RESOURCE_FAILED, Severity.WARNING, failure.node, fields))
         self._cause_at = max((event.at for event in events), default=self._cause_at)
         return sorted([*events, *replication], key=lambda event: event.at)
+
+    def note_cut_off(self, nodes: Collection[str]) -> None:
+        """Note the nodes that run in another partition. Their resources may still run, so no outage is claimed."""
+        self._cut_off = frozenset(nodes)
 
     def _replication_events(self, state: Pacemaker) -> Iterator[RingEvent]:
         for resource in state.service_resources:
@@ -141,7 +146,8 @@ class ResourceTracker:
         promotions = {node: new.changes.get(node, at) for node in new.promoted if node not in old.promoted}
         fields = EventFields(resource=new.name)
         for node in demoted:
-            ended = _demotion_time(old, new, node, min(promotions.values(), default=at), lost_at)
+            down_at = None if node in self._cut_off else lost_at
+            ended = _demotion_time(old, new, node, min(promotions.values(), default=at), down_at)
             if ended is not None and not set(old.promoted) & set(new.promoted):
                 self._demoted_at[new.name] = ended
             severity = Severity.ERROR if new.lacks_promotion else Severity.INFO
@@ -180,6 +186,8 @@ class ResourceTracker:
 
         A busy monitor can see the new membership only after the recovery, or the recovery only after the node's return.
         """
+        if not self._cut_off.isdisjoint(old.nodes):
+            return []
         since = max(old.changes.values(), default=0.0)
         if lost_at is not None and since < lost_at <= until:
             return [lost_at]
@@ -191,7 +199,7 @@ def outages_in(events: Iterable[RingEvent]) -> tuple[ResourceOutage, ...]:
     found = []
     for event in events:
         fields = event.fields
-        if event.kind in RECOVERIES and event.source is EventSource.JOURNAL and fields.seconds is not None:
+        if event.kind in RECOVERIES and event.source is EventSource.JOURNAL and fields.seconds:
             found.append(ResourceOutage(fields.resource or "", event.at - fields.seconds, event.at))
     return tuple(found)
 

@@ -304,6 +304,7 @@ class ChangeTracker:
             self._reloaded_at = at
         events += reloads
         events += self._reformed(at, timers)
+        self._resources.note_cut_off(self._members.cut_off)
         events += self._resources.update(ring.pacemaker, self._lost_at, latest)
         if self._debounce:
             events += self._metrics.update(views, members, at)

@@ -2,9 +2,10 @@
 
 import json
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import astuple, fields
+from math import inf
 from operator import attrgetter
 from typing import Final
 
@@ -15,6 +16,7 @@ from corotui.past.ring.merging import is_open, merged_disturbances, merged_inter
 from corotui.past.ring.model import (
     WEEK,
     Disturbance,
+    DisturbanceKind,
     Interval,
     IntervalKind,
     NodeLoad,
@@ -49,6 +51,7 @@ _READINGS_KEPT = WEEK + 86400  # seconds
 _KEPT = 400 * 86400  # seconds
 _MAX_INTERVALS = 200_000  # about 20 MB
 _MAX_ROWS = 20_000  # of one kind that are read for a timeline; the newest are kept
+_COPY = 0.01  # seconds; the partitions of a split lose their tokens further apart
 _AT = attrgetter("at")
 _FIGURES = attrgetter(*(figure.name for figure in fields(NodeLoad)))
 
@@ -82,7 +85,7 @@ class PastTables:
         changes = execute("SELECT * FROM service_change WHERE at BETWEEN ? AND ? ORDER BY at", (since, until))
         last = execute("SELECT timeout FROM reading WHERE at <= ? ORDER BY at DESC LIMIT 1", (until,)).fetchone()
         return RingPast(
-            tuple(item for _, item in self._disturbances(since, until)),
+            _without_copies(item for _, item in self._disturbances(since, until)),
             {node: united(periods) for node, periods in observed.items()},
             tuple(RingReading(*row) for row in readings),
             tuple(sorted((ServiceTransition(*row) for row in (*before, *changes)), key=_AT)),
@@ -185,3 +188,17 @@ class PastTables:
         self._database.execute("DELETE FROM interval WHERE id <= (SELECT max(id) FROM interval) - ?", (_MAX_INTERVALS,))
         self._database.execute("DELETE FROM observed WHERE until < ?", (now - _KEPT,))
         self._database.execute("DELETE FROM service_change WHERE at < ?", (now - _KEPT,))
+
+
+def _without_copies(disturbances: Iterable[Disturbance]) -> tuple[Disturbance, ...]:
+    """A history can have one token loss twice. No ring loses its token again before it has formed."""
+    kept = []
+    last_loss = -inf
+    for item in disturbances:
+        if item.kind is DisturbanceKind.TOKEN_LOST:
+            is_copy = item.at - last_loss < _COPY
+            last_loss = item.at
+            if is_copy:
+                continue
+        kept.append(item)
+    return tuple(kept)

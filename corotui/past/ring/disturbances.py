@@ -14,7 +14,7 @@ from corotui.past.ring.lines import RingLines
 from corotui.past.ring.model import Disturbance, DisturbanceCause, DisturbanceKind, Interval
 from corotui.past.ring.suspects import departed_nodes, paused_nodes, with_suspects
 from corotui.past.ring.whole_cluster import quorum_losses, reformings
-from corotui.past.tolerances import SLACK, noticed_within
+from corotui.past.tolerances import CLOCK_SKEW, SLACK, noticed_within
 
 _SAME_RING = 3600.0  # seconds; a paused node notices the loss only when it runs again
 _BURST_GAP = 25.0  # seconds between the lines of one burst, of which a node sends one for each 10 s
@@ -157,12 +157,24 @@ def _absences(lines: RingLines, losses: Sequence[Disturbance]) -> Iterator[Distu
         for node in _cut_off_witness(lines, group) or departed_nodes(lines, group):
             if at < absent_until.get(node, -inf):
                 continue
-            joins = (event for event in lines.find(LogKind.MEMBERSHIP, at + 1e-3) if lines.has_rejoined(event, node))
-            seconds = next((round(event.at - at, 2) for event in joins), None)
+            seconds = _absent_for(lines, node, group[0])
             if seconds is None and _leaves_again(lines, departures, group[0], node):
                 seconds = 0.0  # the line about its return is missing
             absent_until[node] = inf if seconds is None else at + seconds
             yield Disturbance(DisturbanceKind.ABSENCE, at, seconds, (node,), is_planned=is_orderly)
+
+
+def _absent_for(lines: RingLines, node: str, departure: LogEvent) -> float | None:
+    """Return the seconds until a node was back, or None. A line of the others is better, as it has their clock."""
+    own = None
+    for event in lines.find(LogKind.MEMBERSHIP, departure.at + 1e-3):
+        if own is not None and event.at - own.at > CLOCK_SKEW:
+            break
+        if lines.has_rejoined(event, node):
+            return round(event.at - departure.at, 2)
+        if own is None and lines.has_met(event, node, departure.node):
+            own = event
+    return None if own is None else round(own.at - departure.at, 2)
 
 
 def _departures(lines: RingLines) -> list[LogEvent]:

@@ -106,6 +106,14 @@ class RingLines:
         """True if another node has logged that `node` joined. A starting node also logs that about itself."""
         return membership.node != node and node in map(self.name, membership.joined)
 
+    def has_met(self, membership: LogEvent, node: str, witness: str) -> bool:
+        """True if `node` itself has logged that it is with the witness of its departure again.
+
+        The witness's own line about that may be missing, as after journald's rate limit.
+        """
+        # A node that returns from a pause logs that all others have left and joined, also if it is still alone.
+        return membership.node == node and witness in map(self.name, set(membership.joined) - set(membership.left))
+
     def name(self, node_id: int) -> str:
         return self.setup.names.get(node_id, str(node_id))
 

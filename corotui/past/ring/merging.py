@@ -64,7 +64,7 @@ def merged_disturbances(earlier: RingPast, fresh: RingPast) -> tuple[Disturbance
             unmatched.remove(position)
             is_vaguer = _is_vaguer(found[position], item, fresh) and not _has_more_witnesses(fresh, earlier, item)
             if is_vaguer or _has_more_witnesses(earlier, fresh, item):
-                found[position] = replace(item, seconds=found[position].seconds) if item.seconds is None else item
+                found[position] = _with_end_of(item, found[position])
             found[position] = _with_explanation(found[position], item, fresh.disturbances[position])
         elif _witnesses(earlier, item.at) > _witnesses(fresh, item.at) and item.seconds:
             kept.append(item)
@@ -74,6 +74,14 @@ def merged_disturbances(earlier: RingPast, fresh: RingPast) -> tuple[Disturbance
         if position not in unmatched or not _is_one_sided(item, fresh, earlier):
             kept.append(item)
     return tuple(sorted(kept, key=_AT))
+
+
+def _with_end_of(earlier: Disturbance, later: Disturbance) -> Disturbance:
+    """Return the earlier version, with the end that only the later one shows. A missing line lengthens an absence."""
+    has_earlier_return = earlier.kind is DisturbanceKind.ABSENCE and 0 < (later.seconds or 0) < (earlier.seconds or 0)
+    if earlier.seconds is None or has_earlier_return:
+        return replace(earlier, seconds=later.seconds)
+    return earlier
 
 
 def _with_explanation(item: Disturbance, earlier: Disturbance, later: Disturbance) -> Disturbance:

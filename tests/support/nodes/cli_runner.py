@@ -123,7 +123,8 @@ def import_commands() -> None:
     """Import the implementations of all commands, once per process."""
     for command in COMMANDS.values():
         command.load()
-    for group in ("edit", "nodes", "builds", "members", "rollout", "qdevice", "ring", "doctor", "fixes", "recovery"):
+    changes = (f"changes.{name}" for name in ("members", "rollout", "qdevice", "fixes", "recovery"))
+    for group in ("edit", "ring", "setup.nodes", "setup.builds", "diagnosis.doctor", *changes):
         import_module(f"corotui.workflow.{group}")
     import_module("corotui.ssh.connect")  # importing asyncssh takes a third of a command's CPU time
     load_messages()

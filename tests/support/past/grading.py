@@ -108,6 +108,13 @@ class _Fault:
     def _times_lost(self, node: str) -> int:
         return max(Counter(witness for witness, _ in self._departures(node)).values(), default=0)
 
+    def _longest_absence(self, node: str) -> float:
+        lengths = [0.0]
+        for witness, departure in self._departures(node):
+            later = (state for state in self.past.observations[witness] if state.at > departure.at)
+            lengths.append(next((state.at for state in later if node in state.members), inf) - departure.at)
+        return max(lengths)
+
     def _was_left_behind(self, node: str) -> bool:
         """True if a larger partition with an intact log has lost the node. Of two equal ones, neither is absent."""
         for witness, state in self._departures(node):
@@ -226,6 +233,10 @@ class _Fault:
         for item in self._disturbances("status", "quorum-lost"):
             if item["seconds"] and lengths and all(abs(item["seconds"] - real) > 2 * _TOLERANCE for real in lengths):
                 yield f"no quorum for {lengths[0]:.1f} s, but status has {item['seconds']} s"
+        for item in self._disturbances("status", "absence"):
+            longest = self._longest_absence(item["nodes"][0])
+            if item["seconds"] and item["seconds"] > longest + 2 * _TOLERANCE:
+                yield f"{item['nodes']} was absent for {longest:.1f} s, but status has {item['seconds']} s"
         for item in self._disturbances("status", "absence", "link-failure", "quorum-lost"):
             if item["seconds"] is None and item["kind"] != "quorum-lost":
                 yield f"status: {item['kind']} of {item['nodes']} has not ended"
@@ -234,6 +245,14 @@ class _Fault:
         counts = {view: _counts(self._disturbances(view)) for view in ("status", "history", "logs")}
         if not counts["status"] == counts["history"] == counts["logs"]:
             yield ", ".join(f"{view} {dict(found)}" for view, found in counts.items())
+        for event in self._events():
+            outages = [item for incident in self._incidents() for item in incident["downtimes"]]
+            for item in outages:
+                is_same = (
+                    item["resource"] == event["fields"].get("resource") and abs(event["at"] - (item["end"] or 0)) < 2
+                )
+                if is_same and item["kept_running"] and event["fields"].get("seconds"):
+                    yield f"history: {event['message']} after an outage, but why: {item['text']}"
         failures = [item for item in self._disturbances("status", "link-failure") if not item["is_planned"]]
         if not self._incidents() and len(self._link_failures()) != len({(item["link"]) for item in failures}):
             yield f"why lists {len(self._link_failures())} failed links, and status {len(failures)} failures"
