@@ -396,6 +396,8 @@ class Finding:
     """Only for a loop: the nodes, resources and services whose symptoms come and go with each attempt."""
     alike: tuple[str, ...] = field(default=(), compare=False, metadata=NOT_STORED)
     """The other resources that it reports, because they have failed like the one in `place`."""
+    preceded_by: tuple[str, ...] = field(default=(), compare=False, metadata=NOT_STORED)
+    """The changes that `why` names as its likely cause, each with its time."""
     overdue_in: float | None = field(default=None, compare=False, metadata=NOT_STORED)
     """Only for the loop of a daemon: the seconds from the query until it has ended, unless another round follows."""
     role: Role | None = field(default=None, compare=False, metadata=NOT_STORED)

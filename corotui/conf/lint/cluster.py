@@ -374,7 +374,7 @@ def _multicast(context: LintContext) -> Iterator[Diagnostic]:
         yield place.info("multicast", "The udp transport requires multicast.", why)
 
 
-_SHORT_TOKEN = 1000  # ms; a busy host can miss a shorter timeout
+SHORT_TOKEN = 1000  # ms; a busy host can miss a shorter timeout
 
 
 def lint_timers(context: LintContext) -> Iterator[Diagnostic]:
@@ -456,7 +456,7 @@ def _token(context: LintContext) -> Iterator[Diagnostic]:
         )
         message = f"A token timeout of {base} ms is too short for {platform.name}."
         yield place.warning("token-cloud", message, why, fix=_cloud_fix(context, platform))
-    elif 30 <= times.token < _SHORT_TOKEN and line is not None:
+    elif 30 <= times.token < SHORT_TOKEN and line is not None:
         default = 3000 if context.release >= LONGER_TOKEN_SINCE else 1000
         why = f"A busy host can be delayed for that long. The default in this release is {default} ms."
         yield place.warning("token-short", f"The token timeout is only {times.token} ms.", why)

@@ -391,6 +391,8 @@ class KeptCause:
     fixed_at: float | None = None
     is_trigger: bool = False
     """True if it explains the trigger. Otherwise it explains only why the node stayed away."""
+    is_same_failure: bool = False
+    """True if the doctor has examined the resource or the daemon whose failure is the trigger."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,7 +15,7 @@ from corotui.diagnosis.incidents.model import Trigger, TriggerKind
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent
 from corotui.past.coverage import LogTopic
-from corotui.past.episodes.daemons import is_killed
+from corotui.past.episodes.daemons import is_killed, is_unresponsive
 from corotui.past.episodes.fencing import WATCHDOG_METHODS
 from corotui.past.episodes.signals import SELF_RESET_KINDS, Signal, is_startup_fencing
 from corotui.past.resources import failed_resource, is_resource_reason
@@ -197,6 +197,8 @@ def _stop_or_crash(loss: Loss, node: str) -> Trigger | None:
     simultaneous = [event for event in events if event.at <= events[0].at + 3 and event.detail]
     simultaneous.sort(key=lambda event: (event.unit not in ("corosync.service", ""), not is_killed(event)))
     event = (simultaneous or events)[0]
+    if is_unresponsive(events[0]) and event.unit == events[0].unit:
+        event = events[0]  # the signal that follows is pacemakerd's own
     command = commands.kill_command(loss.index, event)
     faults = [fault for fault in loss.find(node, LogKind.SEGFAULT) if _CLUSTER_PROCESS.match(fault.unit)]
     return Trigger(

@@ -427,6 +427,8 @@ _PACEMAKER = (
         "had fatal failure",
         r"^Shutting cluster down because (?P<unit>[\w-]+)\[\d+\] had (?P<detail>fatal failure)",
     ),
+    _Row(Kind.DAEMON_DIED, "respawn count", r"^Subdaemon (?P<unit>[\w-]+) (?P<detail>exceeded maximum respawn count)"),
+    _Row(Kind.DAEMON_DIED, "respawn count", r"^Child (?P<detail>respawn count exceeded) by (?P<unit>[\w-]+)"),
     _Row(Kind.COROSYNC_CONNECTION_LOST, "Connection to the CPG API failed"),
     _Row(Kind.COROSYNC_CONNECTION_LOST, "Lost connection to cluster layer"),
     _Row(Kind.COROSYNC_CONNECTION_LOST, "AIS connection failed"),

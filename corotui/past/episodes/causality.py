@@ -163,7 +163,8 @@ class Causality:
             return True
         if self._is_late_report(episode, death):
             return True
-        if daemons.is_killed(death):
+        # Neither follows from the end of another daemon: a subdaemon is abandoned only after many new starts.
+        if daemons.is_killed(death) or daemons.is_abandoned(death):
             return False
         if any(line.kind not in DECISION_KINDS for line in _fencing_lines(episode, death.node)):
             return True
@@ -181,9 +182,8 @@ class Causality:
         daemon = daemons.ended_daemon(death)
         if not daemons.is_subdaemon(daemon):
             return not has_started_since(self._index, earlier, death.at)
-        is_hung = not daemons.is_by_signal(earlier) and not daemons.is_fatal(earlier)
         is_copy = earlier.line.text == death.line.text and death.at - earlier.at <= 1
-        return is_hung or is_copy
+        return daemons.is_unresponsive(earlier) or daemons.is_abandoned(death) or is_copy
 
     def _is_late_report(self, episode: Episode, death: LogEvent) -> bool:
         """True if the others have just lost a corosync that had stopped reacting, as while it writes a core dump."""

@@ -14,7 +14,7 @@ from corotui.cluster.extent import Extent, belongs_to, lasting, moment, owner_of
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogEvent
 from corotui.past.coverage import LogTopic
-from corotui.past.episodes.daemons import CONTROLLER, ended_daemon, is_subdaemon, takes_down
+from corotui.past.episodes.daemons import CONTROLLER, ended_daemon, is_abandoned, is_subdaemon, takes_down
 from corotui.past.episodes.episode import Episode
 from corotui.past.episodes.memberships import rejoined_nodes
 from corotui.past.episodes.signals import DECISION_KINDS, Signal, is_by_tool
@@ -137,7 +137,8 @@ class OpenConditions:
             self._extend(episode, Unresolved.REFORMING, "", event.at + SAME_CHANGE)
         if daemon in ("", "corosync"):
             self._extend(episode, Unresolved.AWAY, event.node, event.at + _LIMIT)
-        elif signal is Signal.STOP:
+        elif signal is Signal.STOP or any(map(is_abandoned, episode.ends.values())):
+            # Without an abandoned subdaemon, those that need it keep ending until Pacemaker is started again.
             self._extend(episode, Unresolved.NO_CONTROLLER, event.node, event.at + _LIMIT)
         elif takes_down(daemon, CONTROLLER) or not is_subdaemon(daemon):
             # A respawned controller logs no start. The DC has dealt with it when it becomes idle.

@@ -74,6 +74,16 @@ def is_by_signal(death: LogEvent) -> bool:
     return _SIGNAL.search(death.detail) is not None
 
 
+def is_unresponsive(death: LogEvent) -> bool:
+    """True if pacemakerd announces that it kills a subdaemon which does not answer."""
+    return death.kind is LogKind.DAEMON_DIED and death.detail.startswith("is unresponsive")
+
+
+def is_abandoned(death: LogEvent) -> bool:
+    """True if a subdaemon has ended so often that pacemakerd no longer starts it."""
+    return death.kind is LogKind.DAEMON_DIED and "respawn count" in death.detail
+
+
 def is_fatal(death: LogEvent) -> bool:
     """True for the exit of a subdaemon after which pacemakerd stops everything."""
     return death.kind is LogKind.DAEMON_DIED and death.detail == "fatal failure"

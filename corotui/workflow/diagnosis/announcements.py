@@ -16,6 +16,7 @@ from corotui.monitor.diagnosis_trigger import symptoms_of
 from corotui.monitor.events.kinds import EventFields, EventKind
 from corotui.monitor.health import flapping_now
 from corotui.monitor.model import Ring, RingEvent
+from corotui.monitor.pacemaker_checks.codes import FAILED
 
 _MAX_EVENTS = 5  # for one diagnosis
 _MAX_TEXT = 400  # characters
@@ -84,6 +85,7 @@ def diagnosed_event(finding: Finding, step: str, since: float | None = None) -> 
     fields = EventFields(
         nodes=kept.nodes,
         link=finding.links[0] if is_partial else None,
+        resource=finding.place if finding.code == FAILED else None,
         evidence=kept.proof or None,
         code=finding.code,
         title=kept.title,

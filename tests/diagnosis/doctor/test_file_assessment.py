@@ -289,3 +289,41 @@ async def test_resource_with_an_earlier_failure_still_waits_for_quorum(tmp_path:
     diagnosis = await diagnose(tmp_path, crm_mon("db1", "db2 db3"), failure)
     (waiting,) = [finding for finding in diagnosis.findings if finding.code == "resource-failed"]
     assert waiting.cause.code == "majority-lost"
+
+
+@pytest.mark.parametrize(
+    ("timeout", "lines", "is_cause"),
+    [
+        (": token timed out (400ms)", ("A new membership (1.c) was formed. Members",), True),
+        (".", ("A new membership (1.c) was formed. Members",), True),
+        (": token timed out (3000ms)", ("A new membership (1.c) was formed. Members",), False),
+        (": token timed out (400ms)", ("A new membership (1.c) was formed. Members left: 2",), False),
+    ],
+    ids=["short", "not logged", "another timeout was loaded", "a node is gone"],
+)
+async def test_short_timeout_explains_a_token_that_was_only_late(tmp_path, timeout, lines, is_cause) -> None:
+    lines = (f"A processor failed, forming new configuration{timeout}", *lines)
+    log = timed(*(f"corosync[9]:   [TOTEM ] {line}" for line in lines))
+    diagnosis = await diagnose(tmp_path, conf().replace("version: 2", "version: 2\n  token: 400"), log)
+    assert (problems(diagnosis)[0] == "conf-token-short") == is_cause
+
+
+@pytest.mark.parametrize("nodeid", [2130706433, 2130706689])
+async def test_node_id_of_the_loopback_address_explains_the_missing_entry(tmp_path: Path, nodeid: int) -> None:
+    lines = ("[VOTEQ ] No nodelist defined or our node is not in the nodelist", f"[QUORUM] Members[1]: {nodeid}")
+    diagnosis = await diagnose(tmp_path, timed(*(f"corosync[9]:   {line}" for line in lines)))
+    assert problems(diagnosis) == ["loopback-node-id"]
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "configure: error: Package requirements (nss) were not met:",
+        "configure: error: Package requirements (libqb >= 1.0) were not met:",
+        "totemknet.c:65:10: fatal error: libknet.h: No such file or directory",
+        "/usr/bin/ld: error: cannot find -lqb",
+    ],
+)
+async def test_build_without_a_library_needs_its_development_package(tmp_path: Path, line: str) -> None:
+    (finding,) = (await diagnose(tmp_path, untimed(line))).findings
+    assert "development package" in finding.remedies[0].title

@@ -223,3 +223,49 @@ def test_job_that_the_doctor_found_between_two_restarts_is_their_cause(node: str
     job = Finding(Severity.ERROR, "restarts", "A cron job restarts corosync.", node, basis=inferred("Read it."))
     (incident,) = diagnosed_incidents(log, job, at)
     assert cause_text(incident).startswith(job.what) is is_kept
+
+
+FAILED_START = """
+    100 b controld Result of start operation for db on b: Timed Out
+    100.1 a schedulerd Actions: Recover db ( b -> c )
+    101 b controld Result of stop operation for db on b: ok
+    102 c controld Result of start operation for db on c: ok
+"""
+DROP_IN = "10:00:01 /etc/systemd/system/db.service.d/slow.conf changed on b"
+SLOW_START = replace(
+    FIREWALL, code="resource-failed", what="Its ExecStartPre was still running.", place="db", preceded_by=(DROP_IN,)
+)
+
+
+def test_failed_resource_keeps_its_diagnosis_and_the_changed_file() -> None:
+    (plain,) = diagnosed_incidents(FAILED_START)
+    (incident,) = diagnosed_incidents(FAILED_START, SLOW_START, 130)
+    assert cause_text(incident).startswith(cause_text(plain))
+    assert "ExecStartPre was still running" in cause_text(incident)
+    assert DROP_IN in cause_text(incident)
+
+
+@pytest.mark.parametrize(
+    ("finding", "at"),
+    [
+        (replace(SLOW_START, place="vip"), 130),
+        (replace(SLOW_START, code="resource-disabled"), 130),
+        (SLOW_START, 90),
+        (SLOW_START, 9000),
+    ],
+    ids=["other resource", "no failure", "earlier", "much later"],
+)
+def test_failed_resource_gets_no_diagnosis_of_something_else(finding: Finding, at: float) -> None:
+    assert diagnosed_incidents(FAILED_START, finding, at)[0].diagnosis is None
+
+
+def test_diagnosis_of_a_resource_belongs_to_its_latest_failure() -> None:
+    first, second = diagnosed_incidents(f"{FAILED_START}\n{shifted(FAILED_START, 200)}", SLOW_START, 330)
+    assert (first.diagnosis, second.diagnosis.code) == (None, "resource-failed")
+
+
+def test_abandoned_subdaemon_keeps_its_diagnosis() -> None:
+    log = "100 b pacemakerd Subdaemon pacemaker-based exceeded maximum respawn count"
+    finding = replace(FIREWALL, code="pacemaker-not-joined", what="hacluster cannot write to cib.xml.")
+    assert "hacluster cannot write" in cause_text(diagnosed_incidents(log, finding)[0])
+    assert diagnosed_incidents(log, replace(finding, node="c"))[0].diagnosis is None

@@ -149,3 +149,9 @@ async def test_port_that_is_closed_only_for_the_virtual_address_is_an_outage(mon
 def test_file_that_the_program_has_read_was_removed_only_afterwards(error: str, is_missing: bool) -> None:
     found = examined(replace(SUBJECT, exit_reason=error), profile={"absent /etc/shop/z.conf": "/etc/shop/z.conf"})
     assert ("does not exist" in found.why) is is_missing
+
+
+def test_start_that_timed_out_in_its_preparation_is_not_blamed_on_the_program() -> None:
+    profile = {"property shop.service Type": "notify", "property shop.service KilledPre": "/bin/sleep"}
+    finding = examined(replace(SUBJECT, start_timed_out=True), profile=profile)
+    assert finding.what == "shop is stopped. Its ExecStartPre, /bin/sleep, was still running then."

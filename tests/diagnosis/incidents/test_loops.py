@@ -6,8 +6,8 @@ import pytest
 
 from corotui.diagnosis.incidents.analysis import analyse
 from corotui.diagnosis.incidents.cluster_events import logged_events
-from corotui.diagnosis.incidents.model import Incident
-from corotui.diagnosis.incidents.text.incident import loop_text
+from corotui.diagnosis.incidents.model import Incident, UnknownKind
+from corotui.diagnosis.incidents.text.incident import cause_text, loop_text
 from corotui.views.incidents.json_form import report_document
 from tests.support.fencing_logs import ISOLATED, REQUESTED, RETURNED
 from tests.support.incident_logs import START, log_set, only_incident, shifted
@@ -170,3 +170,31 @@ def test_stop_of_pacemaker_that_begins_the_next_restart_is_a_round(began: int, s
     restart = f"{stop}\n{shifted(RESTART, 1)}"
     last_line = f"{began + seen} abc sshd Accepted publickey for root"
     assert counts(repeated(restart, (0, 30, 60)), shifted(stop, began), last_line) == expected
+
+
+UNRESPONSIVE = """
+0 b pacemakerd Subdaemon pacemaker-attrd[7] is unresponsive to IPC after 5 attempts and will now be killed
+0.1 b pacemakerd pacemaker-attrd[7] terminated with signal 9 (Killed)
+"""
+
+
+def test_signal_of_pacemakerd_is_not_blamed_on_an_unknown_sender() -> None:
+    incident = only_incident(UNRESPONSIVE)
+    assert cause_text(incident) == "pacemakerd killed pacemaker-attrd on b, because it did not answer."
+    assert UnknownKind.WHO_SENT_SIGNAL not in {unknown.kind for unknown in incident.unknowns}
+
+
+@pytest.mark.parametrize(
+    "line", ["Subdaemon pacemaker-based exceeded maximum respawn count", "Child respawn count exceeded by cib"]
+)
+def test_daemons_that_wait_for_an_abandoned_one_are_part_of_its_incident(line: str) -> None:
+    restart = "0 b pacemakerd Shutting down Pacemaker\n1 b pacemakerd Starting Pacemaker 3.0.0"
+    waiting = repeated(f"{UNRESPONSIVE}{shifted(UNRESPONSIVE, 2).replace('attrd', 'controld')}", range(30, 3000, 30))
+    _, incident = incidents(restart, f"8 b pacemakerd {line}", waiting)
+    assert "until pacemakerd no longer started it" in cause_text(incident)
+    assert incident.end > START + 2970
+
+
+def test_failure_after_the_next_start_of_pacemaker_is_another_incident() -> None:
+    abandoned = "8 b pacemakerd Subdaemon pacemaker-based exceeded maximum respawn count"
+    assert len(incidents(abandoned, "60 b pacemakerd Starting Pacemaker 3.0.0", shifted(UNRESPONSIVE, 200))) == 2

@@ -176,7 +176,9 @@ def with_changes(
             others = []
         lists_all = lists_all and not others
         evidence = (*finding.evidence, *(Evidence(dated_change_text(change), source=CHANGED) for change in others))
-        explained.append(replace(finding, why=" ".join(_reasons(finding, causes, now)), evidence=evidence))
+        why = " ".join(_reasons(finding, causes, now))
+        preceded_by = tuple(map(dated_change_text, causes))
+        explained.append(replace(finding, why=why, evidence=evidence, preceded_by=preceded_by))
     return explained
 
 

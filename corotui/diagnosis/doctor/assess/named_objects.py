@@ -170,6 +170,8 @@ def _unit_behavior(subject: FindingSubject, node: NodeEvidence) -> str:
         return ""  # its own program has not run
     if result in _RESULTS:
         return f"{unit} {_RESULTS[result]}."
+    if subject.start_timed_out and (program := node.profile.get(f"property {unit} KilledPre")):
+        return f"Its ExecStartPre, {program}, was still running then."
     if subject.start_timed_out and kind in _AWAITED:
         return f"{unit} has Type={kind}, so its start lasts until {_AWAITED[kind]}."
     if result != "success" or node.profile.get(f"property {unit} RemainAfterExit") != "no":

@@ -47,6 +47,7 @@ unit_facts() {
         /^LoadState=/ { load = substr($0, 11) }
         /^UnitFileState=/ { state = substr($0, 15) }
         /^(Type|RemainAfterExit|Result)=/ { sub(/=/, "\t"); print "property " name[number] " " $0 }
+        /^ExecStartPre=.* code=killed / && $2 ~ /^path=/ { print "property " name[number] " KilledPre\t" substr($2, 6) }
         /^User=./ { print "needs user " substr($0, 6) " " name[number] }
         /^Exec.*path=\// { sub(/^[^{]*\{ path=/, ""); print "needs program " $1 " " name[number] }
         /^(FragmentPath|DropInPaths|EnvironmentFiles)=/ {

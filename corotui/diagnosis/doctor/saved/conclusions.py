@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from corotui.classes import dataclass
 from corotui.cluster.basis import REPORTED, inferred
-from corotui.cluster.finding import PROBLEMS_ENDED, Evidence, Finding, Severity
+from corotui.cluster.finding import PROBLEMS_ENDED, Evidence, Finding, Remedy, Severity
 from corotui.cluster.subject import Part, Role, Subject
 from corotui.diagnosis.doctor.saved.error_findings import LOGGED_ERROR, STILL_APPLIES, entry_remedies
 from corotui.diagnosis.doctor.saved.error_selection import PART_OF_LOSS, ErrorSelection
@@ -37,6 +37,7 @@ _PART_OF_STOP = (
 """The messages that a clean stop of nodes causes too."""
 _OTHER_PROGRAM = regex(r"\bcorosync-\w|\bExec\w+=(?!\S*/corosync\s)")
 _NODE_LOST = "member-lost"
+_SHORT_TOKEN = "conf-token-short"  # noqa: S105 - totem's token, not a secret
 _READ_LAST_ERROR = "Run `journalctl -u corosync` on the node. The last error before the exit gives the reason."
 
 
@@ -96,10 +97,13 @@ def combine(
         logged = _with_old_errors_folded(logged)
     exit_codes = [] if is_convincing else _exit_codes(summary)
     present = [_explaining_crashes(finding, failures) for finding in (*exit_codes, *parts.findings)]
+    present = [_explaining_late_tokens(finding, failures) for finding in present]
     past = [_as_own_subject(failure, is_first=failure is failures[0]) for failure in failures]
     findings = (*logged, *present, *past, *incidents.others, *notes)
     has_conf_error = any(finding.severity is Severity.ERROR for finding in parts.conf)
     is_explained = bool(failures) and failures[0].is_explained
+    if failures and failures[0].is_late_token:
+        is_explained = is_explained or any(finding.code == _SHORT_TOKEN for finding in parts.conf)
     is_stated = parts.has_exit_reason or has_conf_error or is_explained or selection.has_cause or len(exit_codes) == 1
     return Conclusions(findings, is_stated)
 
@@ -126,6 +130,15 @@ def _explaining_crashes(finding: Finding, failures: Sequence[LoggedFailure]) -> 
     crashes = [failure for failure in failures if failure.finding.about[0].part in (Part.COROSYNC, Part.PACEMAKER)]
     subjects = [failure.subject for failure in crashes if finding.about and failure.follows(finding, None)]
     return replace(finding, breaks=(*finding.breaks, *subjects))
+
+
+def _explaining_late_tokens(finding: Finding, failures: Sequence[LoggedFailure]) -> Finding:
+    """A short timeout is only a risk, until the logs show that the token has missed it."""
+    subjects = tuple(failure.subject for failure in failures if failure.is_late_token)
+    if finding.code != _SHORT_TOKEN or not subjects:
+        return finding
+    manual = "Set `token` in the totem section to at least 3000, and roll the file out with `corotui apply`."
+    return replace(finding, breaks=subjects, remedies=(Remedy("raise the token timeout", manual=manual),))
 
 
 def _is_notable(error: LoggedError, incidents: IncidentResults) -> bool:

@@ -9,6 +9,7 @@ from corotui.cluster.finding import Finding, Remedy, Severity
 from corotui.cluster.phrasing import format_count
 from corotui.cluster.short_names import comparable_name
 from corotui.cluster.subject import Part, Role, Subject, subjects_on
+from corotui.conf.lint.cluster import SHORT_TOKEN
 from corotui.diagnosis.doctor.assess.incidents import INCIDENT, incident_finding, missing_logs, unread_logs
 from corotui.diagnosis.doctor.assess.stored.for_incidents import with_kept_causes
 from corotui.diagnosis.doctor.saved.recoveries import recovered_resources
@@ -26,6 +27,7 @@ from corotui.diagnosis.incidents.text.presentation import link_sentences
 from corotui.logs.errors.error_lines import ErrorCollector
 from corotui.logs.errors.related_errors import yearless_time
 from corotui.logs.files.log_files import LogFiles
+from corotui.logs.kinds import LogKind
 from corotui.past.index import EventIndex
 
 _VAGUE_TRIGGERS = (TriggerKind.UNKNOWN, TriggerKind.UNREACHABLE, TriggerKind.VOTES_LOST, TriggerKind.QDEVICE_LOST)
@@ -122,7 +124,14 @@ def _as_failure(finding: Finding, incident: Incident) -> LoggedFailure:
     if about[0].part is Part.LINK:  # a node that is fenced takes the carrier of a direct cable with it
         period = (began - LOSS_LEAD, began + _CLOCK_SLACK)
     aftermath = (began + _CLOCK_SLACK, ended) if incident.trigger.kind is TriggerKind.UNKNOWN else None
-    return LoggedFailure(replace(finding, about=about), period, _is_explained(incident), aftermath)
+    is_late = _is_late_token(incident)
+    return LoggedFailure(replace(finding, about=about), period, _is_explained(incident), aftermath, is_late)
+
+
+def _is_late_token(incident: Incident) -> bool:
+    """The timeout in the log is the one that was loaded, and can differ from that in the file."""
+    timeouts = [entry.event.seconds or 0.0 for entry in incident.timeline if entry.event.kind is LogKind.TOKEN_LOST]
+    return incident.kind is IncidentKind.TOKEN_LOST and all(seconds * 1000 < SHORT_TOKEN for seconds in timeouts)
 
 
 def _subjects(incident: Incident) -> tuple[Subject, ...]:

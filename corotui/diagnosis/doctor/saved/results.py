@@ -60,6 +60,8 @@ class LoggedFailure:
     """True if it is the loss of a node, and the logs show what began it."""
     aftermath: tuple[float, float] | None = None
     """If its cause is unknown, the period in which an error is only a part of its course."""
+    is_late_token: bool = False
+    """True if the token was only late: all nodes stayed members, and a longer timeout would have prevented it."""
 
     @property
     def subject(self) -> Subject:

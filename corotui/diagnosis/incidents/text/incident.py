@@ -37,6 +37,7 @@ from corotui.logs.event_text import describe_event, describe_links
 from corotui.logs.kinds import LogKind
 from corotui.logs.model import LogLine
 from corotui.monitor.stability.observation import Observation, describe_observation
+from corotui.past.episodes.daemons import is_abandoned, is_unresponsive
 from corotui.past.resources import REPORTED_FAILURE
 from corotui.past.statements import Confidence, FenceMethod, FenceOutcome, Fencing, SplitSide, Statement
 
@@ -281,6 +282,9 @@ def cause_text(incident: Incident) -> str:
     kept = incident.diagnosis
     if kept is None:
         return _logged_cause_text(incident)
+    if kept.is_same_failure:
+        found = f"At {format_clock(kept.at)}, the doctor {_concluded(kept)}: {kept.title}."
+        return f"{_logged_cause_text(incident)} {_with_proof(found, kept)}"
     if kept.is_trigger:
         request = _request_text(incident.trigger).strip()
         return " ".join(filter(None, (kept_cause_text(kept), request)))
@@ -362,6 +366,10 @@ def _other_failure_text(incident: Incident) -> str:
     return ""
 
 
+def _is_by_pacemakerd(trigger: Trigger) -> bool:
+    return is_unresponsive(trigger.evidence[-1]) or is_abandoned(trigger.evidence[-1])
+
+
 def trigger_text(trigger: Trigger) -> str:
     """Describe the trigger. A cause that is only inferred contains the word "probably"."""
     if trigger.kind is TriggerKind.FAILOVER_TEST:
@@ -373,7 +381,7 @@ def trigger_text(trigger: Trigger) -> str:
     else:
         sentence = _failure(trigger)
         is_command = trigger.kind in _AFTER_COMMAND and trigger.user
-        is_quoted = quote and not is_command
+        is_quoted = quote and not is_command and not _is_by_pacemakerd(trigger)
         sentence += f': "{quote}".' if is_quoted else "."
     return sentence + _request_text(trigger)
 
@@ -457,6 +465,10 @@ def _failure(trigger: Trigger) -> str:
         )
     if trigger.kind is TriggerKind.DAEMON_DIED and trigger.action:
         return f"Another node ordered corosync on {trigger.node} to exit"
+    if is_unresponsive(trigger.evidence[-1]):
+        return f"pacemakerd killed {trigger.subject} on {trigger.node}, because it did not answer"
+    if is_abandoned(trigger.evidence[-1]):
+        return f"{trigger.subject} kept ending on {trigger.node}, until pacemakerd no longer started it"
     observer = trigger.evidence[0].node
     return _TRIGGERS[trigger.kind].format(
         observer="The other nodes" if observer == trigger.node else observer,

@@ -6,6 +6,9 @@ dependencies in `assessment.py`. A diagnosis that fits two incidents is given to
 
 Only the first look at a fault shows its trigger. What is found later, or after a reset, may be a wrong repair or
 another fault, and says only why the node stayed away.
+
+A resource or a subdaemon of Pacemaker costs no node its membership. The diagnosis of such a failure belongs to the
+latest incident of that resource or daemon.
 """
 
 from collections import defaultdict
@@ -29,6 +32,7 @@ from corotui.diagnosis.doctor.assess.stored.selection import (
     observation_of,
 )
 from corotui.diagnosis.doctor.parts import affected_nodes, recorded_finding
+from corotui.diagnosis.incidents.background import RESOURCE_TRIGGERS
 from corotui.diagnosis.incidents.duration import fault_extents
 from corotui.diagnosis.incidents.fix_notes import noted_causes
 from corotui.diagnosis.incidents.model import (
@@ -41,7 +45,10 @@ from corotui.diagnosis.incidents.model import (
     TriggerKind,
     UnknownKind,
 )
+from corotui.diagnosis.incidents.selection import affected_resources
 from corotui.logs.kinds import LogKind
+from corotui.monitor.pacemaker_checks.codes import FAILED
+from corotui.past.episodes.daemons import is_abandoned
 from corotui.past.statements import FenceOutcome
 lazy from corotui.monitor.model import RingEvent
 
@@ -73,6 +80,8 @@ class _Look:
 
     cause: KeptCause
     observed: Extent
+    resource: str = ""
+    """The resource whose failure it is about."""
 
 
 def failed_subjects(incident: Incident) -> tuple[Subject, ...]:
@@ -90,6 +99,8 @@ def failed_subjects(incident: Incident) -> tuple[Subject, ...]:
 def kept_cause(finding: Finding, at: float, fix: str = "") -> KeptCause:
     """Return what is kept of a finding, without secrets."""
     proof = next((item.text for item in finding.evidence if item.source not in (CHANGED, COMPARED)), "")
+    if finding.code == FAILED:  # its title quotes the error, but the logs do not keep a changed file
+        proof = "; ".join(finding.preceded_by)
     nodes = tuple(sorted(affected_nodes(finding)))
     title = _kept(finding.what.removesuffix("."))
     return KeptCause(finding.code, title, nodes, at, finding.certain, _kept(proof), _kept(fix))
@@ -111,11 +122,38 @@ def with_kept_causes(report: IncidentReport, events: Iterable[RingEvent] = ()) -
     looks.sort(key=lambda look: look.cause.at)
     faults = list(zip(report.incidents, fault_extents(report.incidents), strict=True))
     owned: dict[int, list[_Look]] = defaultdict(list)
+    examined: dict[int, KeptCause] = {}
     for look in looks:
+        if (failure := _examined_failure(look, report.incidents)) is not None:
+            examined.setdefault(id(failure), replace(look.cause, is_same_failure=True))
         if (owner := _owner(look, faults)) is not None:
             owned[id(owner)].append(look)
-    incidents = tuple(_with_cause(incident, owned[id(incident)]) for incident in report.incidents)
-    return replace(report, incidents=incidents, link_failures=links)
+    incidents = []
+    for incident in report.incidents:
+        if id(incident) in examined:
+            incidents.append(replace(incident, diagnosis=examined[id(incident)]))
+        else:
+            incidents.append(_with_cause(incident, owned[id(incident)]))
+    return replace(report, incidents=tuple(incidents), link_failures=links)
+
+
+def _examined_failure(look: _Look, incidents: Sequence[Incident]) -> Incident | None:
+    """Return the incident whose failed resource, or whose abandoned subdaemon, the doctor has examined."""
+    if not look.resource and part_of(look.cause.code) is not Part.PACEMAKER:
+        return None
+    for incident in reversed(incidents):
+        if incident.start > look.observed.until:
+            continue
+        trigger = incident.trigger
+        if look.resource in affected_resources(incident):
+            # If it has failed in the course of another fault, the diagnosis does not explain that fault.
+            is_same = trigger.kind in RESOURCE_TRIGGERS and trigger.subject == look.resource
+        elif not look.resource and trigger.node in look.cause.nodes:
+            is_same = is_abandoned(trigger.evidence[-1])
+        else:
+            continue
+        return incident if is_same and look.observed.since - incident.end <= _AT_THE_TIME else None
+    return None
 
 
 def _owner(look: _Look, faults: Sequence[tuple[Incident, Extent]]) -> Incident | None:
@@ -143,7 +181,7 @@ def _monitored(event: RingEvent) -> _Look | None:
         return None
     nodes = diagnosed_nodes(event)
     cause = KeptCause(fields.code, fields.title, nodes, event.at, bool(fields.is_certain), fields.evidence or "")
-    return _Look(cause, observation_of(event))
+    return _Look(cause, observation_of(event), fields.resource or "")
 
 
 def _with_link_cause(failures: LinkFailures, looks: Sequence[_Look]) -> LinkFailures:
