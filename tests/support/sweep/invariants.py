@@ -104,7 +104,8 @@ def _certain_claims(answer: dict[str, Any]) -> set[tuple[str, str | None]]:
         if finding["certain"] and finding["code"] not in ABOUT_THE_TOOL:
             claims.add((finding["code"], finding["node"]))
     for reason in (answer.get("health") or {}).get("reasons", ()):
-        if reason["kind"] not in ABOUT_THE_TOOL:
+        # A diagnosed error stands for a finding above, and appears only if no other reason shows its symptom.
+        if reason["kind"] not in (*ABOUT_THE_TOOL, "diagnosed-error"):
             claims.add((f"health {reason['kind']}", None))
     for incident in answer.get("incidents", ()):
         if incident["trigger"] and incident["trigger"]["confidence"] == "certain":
