@@ -12,11 +12,22 @@ from typing import NamedTuple
 
 from corotui.classes import dataclass
 from corotui.logs.timestamps import Stamp, parse_stamp
-from corotui.logs.unit_programs import program_of_unit
 from corotui.patterns import regex
 
 MAX_LINE = 2000
 """The maximum number of characters that are kept of a line."""
+
+_PROGRAMS = {"init": "systemd", "pve-cluster": "pmxcfs", "dlm": "dlm_controld", "chrony": "chronyd"}
+_SUDO = regex(r"\s*\S+ : (?:HOST|TTY|PWD)=")
+_PACEMAKER_DAEMONS = regex(
+    r"(?:\w+: +)?(?:"
+    r"(?P<fenced>Operation '?(?:reboot|off|on)\b|Client \S+ wants|Requesting (?:that|peer)|Delaying |Self-fencing"
+    r"|Waiting \S+ for \S+ to self-fence|Couldn't find anyone)"
+    r"|(?P<schedulerd>Actions:|\* |(?:Cluster n|Remote n|Guest n|N)ode \S+ (?:will be fenced|is unclean)|Scheduling "
+    r"|Unexpected result|Processing failed|Calculated transition)"
+    r"|(?P<pacemakerd>(?:Starting|Shutting down) Pacemaker|.* terminated with signal)"
+    r")"
+)
 
 
 class LineFormat(Enum):
@@ -236,3 +247,15 @@ def _message(program: str, text: str) -> str:
     if program in _OLD_DAEMONS and (level := _OLD_LEVEL.match(text)):
         text = _NEW_LEVELS[level[0]] + text[level.end() :]
     return text.replace("\0", "\ufffd")
+
+
+def program_of_unit(unit: str, text: str) -> str:
+    """Return the syslog tag of a message. Pacemaker's daemons share a unit, and the controller is the default."""
+    if _SUDO.match(text):
+        return "sudo"
+    name = unit.rpartition(".")[0]
+    if name != "pacemaker":
+        return _PROGRAMS.get(name, name)
+    match = _PACEMAKER_DAEMONS.match(text)
+    daemon = match.lastgroup if match else "controld"
+    return "pacemakerd" if daemon == "pacemakerd" else f"pacemaker-{daemon}"

@@ -9,8 +9,7 @@ from textual.keys import Keys
 
 from corotui.console.dialogs.help import HelpDialog
 from corotui.console.keymap.actions import ACTIONS, CLUSTER_LIST, SCREENS, key_table
-from corotui.console.keymap.entries import TABLES
-from corotui.console.keymap.reader import MAX_ENTRIES, read_keymap
+from corotui.console.keymap.reader import MAX_ENTRIES, TABLES, read_keymap
 from corotui.console.keys import Keymap, NoticeKind, default_key, display_key, parse_key
 from corotui.console.wizard.head import DONE_KEY
 from corotui.workflow.state import Step

@@ -1,4 +1,4 @@
-"""Derives the stability of the ring from the nodes' logs."""
+"""Derives the stability of the ring from the nodes' logs, and from the timers and links of the running daemons."""
 
 import asyncio
 import time
@@ -6,17 +6,20 @@ from collections.abc import Mapping
 
 from corotui.cluster.events import Purpose
 from corotui.cluster.short_names import short_name
+from corotui.cluster.text import parse_int
 from corotui.logs.kinds import LogKind
-from corotui.monitor.model import Ring
+from corotui.monitor.links import link_states, running_timer
+from corotui.monitor.model import NodeView, Ring
 from corotui.monitor.stability.ring_log import read_ring_log
-from corotui.monitor.stability.running import logs_links, logs_to_journal, ring_setup, sampled_daemon
 from corotui.past.periods import clipped
 from corotui.past.ring.derivation import derive_past
 from corotui.past.ring.flapping import flapping_links
+from corotui.past.ring.lines import RingSetup
 from corotui.past.ring.merging import merged_past
-from corotui.past.ring.model import RECENT, RingPast, Stability
+from corotui.past.ring.model import RECENT, RingPast, Stability, TokenTimers, ring_sequence
 from corotui.past.ring.node_log import NodeLog
 from corotui.past.ring.restart_loops import looping_daemon
+from corotui.past.ring.runs import SampledDaemon
 from corotui.ssh.fanout import Shells, on_nodes
 
 
@@ -84,3 +87,48 @@ def _fencing_times(logs: Mapping[str, NodeLog]) -> Mapping[str, tuple[float, ...
 def stability_of(ring: Ring, logs: Mapping[str, NodeLog], stored: RingPast, now: float) -> Stability:
     """Return the stability by the logs and the history, which still knows what an unreachable node has logged. Pure."""
     return assess(ring, logs, merged_past(stored, logged_past(ring, logs)), now)
+
+
+def ring_setup(ring: Ring) -> RingSetup:
+    """Return the node names, the timers and the links of a cluster state."""
+    names = dict(ring.expected.names) if ring.expected else {}
+    names |= {view.node_id: view.name for view in ring.nodes if view.node_id is not None}
+    timers = max(map(token_timers, ring.nodes), key=lambda item: item.timeout or 0.0, default=TokenTimers())
+    links = frozenset(link.link for view in ring.nodes for link in view.links)
+    down = frozenset(ends for ends, is_up in link_states(ring.nodes).items() if not is_up)
+    return RingSetup(names, timers, links or frozenset({0}), down)
+
+
+def sampled_daemon(view: NodeView) -> SampledDaemon:
+    lacks_quorum = view.is_responding and view.is_quorum_known and not view.quorate
+    return SampledDaemon(view.taken_at, view.running, ring_sequence(view.ring_id), lacks_quorum)
+
+
+def token_timers(view: NodeView) -> TokenTimers:
+    """Return the timers of a node's running configuration."""
+    timeout = running_timer(view, "token")
+    if not timeout:
+        return TokenTimers()
+    percent = parse_int(view.settings.get("runtime.config.totem.token_warning"))
+    tolerated = timeout - running_timer(view, "hold")  # an idle ring holds the token for that long
+    # knet takes a link down if a pong is overdue, and then needs two pongs. The token times out meanwhile.
+    if view.configured_peers and (ping_timeout := running_timer(view, "interface.0.knet_ping_timeout")):
+        tolerated = min(tolerated, ping_timeout - running_timer(view, "interface.0.knet_ping_interval"))
+    return TokenTimers(timeout, timeout * percent / 100 if percent else None, round(max(tolerated, 0.0), 3))
+
+
+_SILENT_PRIORITIES = ("warning", "err", "error", "crit", "alert", "emerg")
+
+
+def logs_to_journal(view: NodeView, log: NodeLog) -> bool:
+    """corosync logs a token loss as a notice (totemsrp.c). Its unit usually discards stderr."""
+    if view.settings.get("logging.to_syslog") in ("no", "off"):
+        return False
+    if view.running and log.is_silent:
+        return False
+    return view.settings.get("logging.syslog_priority") not in _SILENT_PRIORITIES
+
+
+def logs_links(view: NodeView) -> bool:
+    """knet logs the state of a link as info (links.c)."""
+    return view.settings.get("logging.syslog_priority") != "notice"

@@ -6,7 +6,7 @@ import pytest
 
 from corotui.logs.messages.clues import MessageReading, load_clues, understand
 from corotui.logs.messages.components import load_components
-from corotui.logs.pasted.shortening import completed
+from corotui.logs.pasted.retyping import completed
 from corotui.manual import page_names
 from corotui.stack.pacemaker.agent_results import usual_cause
 from tests.support.saved_input import crm_mon, diagnose, problems, timed, untimed

@@ -1,4 +1,8 @@
-"""Plans starting, stopping and restarting corosync."""
+"""Plans starting, stopping and restarting corosync.
+
+`start` can also start a Pacemaker that is not enabled at boot. A reboot erases systemd's record that it was running, so
+that decision rests on Pacemaker's own configuration.
+"""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -7,10 +11,8 @@ from corotui.changes.config.model import Plan, ServiceChange
 from corotui.changes.config.plan.broken_links import with_broken_links
 from corotui.changes.config.plan.diagnosis import with_diagnosis
 from corotui.changes.config.plan.forecast import plan_context, restart_time, with_impact, with_prediction
-from corotui.changes.config.plan.pacemaker_start import with_pacemaker_starts
 from corotui.changes.config.plan.planner import build_plan
 from corotui.changes.config.plan.refusals import refuse_unready
-from corotui.changes.config.plan.repairs import added_daemons_title, with_repairs
 from corotui.changes.config.plan.report import (
     plan_steps,
     step_sentences,
@@ -26,13 +28,13 @@ from corotui.conf.document import config_version, parse
 from corotui.conf.host import parse_address
 from corotui.conf.semantic_diff import SettingChange
 from corotui.engine.approve.refusal import Refusal
-from corotui.engine.nodes.node_plan import STOPS, ConfAction, ServiceAction
+from corotui.engine.nodes.node_plan import STOPS, ConfAction, NodePlan, ServiceAction
 from corotui.engine.predict.impact import QuorumEffect, QuorumImpact, Rollback
 from corotui.engine.predict.inputs import PlanInputs, ServiceActions, running_diff
 from corotui.engine.predict.resets import stack_of
 from corotui.engine.predict.situation import Situation, refuse_stopped, take_situation
 from corotui.engine.predict.votes import awaited_nodes, is_quorate_with, quorum_during_stops, stop_groups
-from corotui.engine.requests import DEFAULT_OPTIONS, PlanOptions, ServiceRequest, StartOrder
+from corotui.engine.requests import DEFAULT_OPTIONS, PlanOptions, Repair, ServiceRequest, StartOrder
 from corotui.errors import UsageError
 from corotui.monitor.model import Ring
 from corotui.monitor.quorum import forecast_stop
@@ -276,3 +278,83 @@ def _is_other_address(change: SettingChange) -> bool:
     A host name might resolve to the address that is already in use.
     """
     return parse_address(change.old or "") is not None and parse_address(change.new or "") is not None
+
+
+def with_repairs(plan: Plan, situation: Situation, request: ServiceRequest) -> Plan:
+    """Return the plan with the daemons that the fix kills or starts in addition to corosync."""
+    nodes = tuple(_repaired(node, request.repair_of(node.name), situation) for node in plan.nodes)
+    if any(node.kills_corosync for node in nodes):
+        # Maintenance mode would not reach a node whose corosync is hung, and would delay its recovery.
+        plan = replace(plan, kept_resources=())
+    return replace(plan, nodes=nodes)
+
+
+def _repaired(node: NodePlan, repair: Repair, situation: Situation) -> NodePlan:
+    pacemaker = situation.inputs.snapshots[node.name].pacemaker
+    if node.service_action is ServiceAction.NONE:
+        if repair.starts_pacemaker and not pacemaker.running:
+            node = replace(node, pacemaker=True, adds_pacemaker=True)
+        return replace(node, adds_device=repair.starts_device)
+
+    is_faulty = repair.removes_fault or node.replaces_unmanaged or node.name not in situation.current.members
+    # The fault may have stopped Pacemaker. On a healthy member, an operator has stopped it on purpose.
+    if repair.starts_pacemaker or (is_faulty and pacemaker.follows):
+        node = replace(node, pacemaker=True)
+    if repair.has_commands:
+        node = replace(node, needs_install=False)  # corosync may report no version until its library is restored
+    is_hung = any(view.hung for view in situation.current.nodes if view.name == node.name)
+    return replace(node, kills_corosync=repair.kills_corosync and is_hung)
+
+
+def added_daemons_title(plan: Plan) -> str:
+    """Return the title of a plan that starts Pacemaker or corosync-qdevice, and leaves corosync running."""
+    daemons = []
+    if any(node.adds_device for node in plan.nodes):
+        daemons.append("corosync-qdevice")
+    if any(node.adds_pacemaker for node in plan.nodes):
+        daemons.append("Pacemaker")
+    names = [node.name for node in plan.nodes if node.changes_services]
+    return f"Start of {' and '.join(daemons)} on {', '.join(names)}"
+
+
+def with_pacemaker_starts(plan: Plan, inputs: PlanInputs, chosen: Collection[str]) -> Plan:
+    """Return the plan that also starts Pacemaker on those of the chosen nodes that use it."""
+    runs_elsewhere = any(inputs.snapshots[name].pacemaker.running for name in inputs.in_ring)
+    others = [name for name in inputs.in_ring if name not in chosen]
+    nodes = []
+    unavailable = []
+    left_stopped = []
+    for node in plan.nodes:
+        is_member = node.was_in_ring or node.service_action is not ServiceAction.NONE
+        is_candidate = node.name in chosen and is_member and not node.pacemaker
+        if not is_candidate or not _uses_pacemaker(inputs, node.name, runs_elsewhere=runs_elsewhere):
+            nodes.append(node)
+        elif not inputs.snapshots[node.name].pacemaker.can_start:
+            nodes.append(node)
+            if runs_elsewhere:
+                unavailable.append(node.name)
+        elif others and not runs_elsewhere:  # the cluster runs without Pacemaker, which may have been given up
+            nodes.append(node)
+            left_stopped.append(node.name)
+        else:
+            nodes.append(replace(node, pacemaker=True, adds_pacemaker=node.service_action is ServiceAction.NONE))
+    warnings = list(plan.warnings)
+    if unavailable:
+        warnings.append(f"Pacemaker will not start on {format_list(unavailable)}, where it is masked or not installed.")
+    if left_stopped:
+        warnings.append(
+            f"Pacemaker will not start on {format_list(left_stopped)}, because the other members run without it. To "
+            "start it on all nodes, run `corotui start` without node names."
+        )
+    return replace(plan, nodes=tuple(nodes), warnings=tuple(warnings))
+
+
+def _uses_pacemaker(inputs: PlanInputs, name: str, *, runs_elsewhere: bool) -> bool:
+    """True if the node's CIB has resources, or shows that the node was part of the Pacemaker cluster that still runs.
+
+    The CIB alone is no evidence, because Debian's package starts Pacemaker when it is installed.
+    """
+    cib = inputs.snapshots[name].stack.cib
+    if cib is None:
+        return False
+    return bool(cib.agents or cib.devices) or (runs_elsewhere and len(cib.node_names) > 1)

@@ -6,13 +6,12 @@ from dataclasses import replace
 from corotui.cluster.basis import REPORTED
 from corotui.cluster.commands import command
 from corotui.cluster.finding import Finding, Remedy, Severity
-from corotui.cluster.phrasing import format_count
+from corotui.cluster.phrasing import format_count, format_datetime
 from corotui.cluster.short_names import comparable_name
 from corotui.cluster.subject import Part, Role, Subject, subjects_on
 from corotui.conf.lint.cluster import SHORT_TOKEN
 from corotui.diagnosis.doctor.assess.incidents import INCIDENT, incident_finding, missing_logs, unread_logs
 from corotui.diagnosis.doctor.assess.stored.for_incidents import with_kept_causes
-from corotui.diagnosis.doctor.saved.recoveries import recovered_resources
 from corotui.diagnosis.doctor.saved.results import LOSS_LEAD, IncidentResults, LoggedFailure
 from corotui.diagnosis.doctor.saved.subjects import node_subject, unit_subject
 from corotui.diagnosis.incidents.analysis import analyse_index
@@ -28,6 +27,7 @@ from corotui.logs.errors.error_lines import ErrorCollector
 from corotui.logs.errors.related_errors import yearless_time
 from corotui.logs.files.log_files import LogFiles
 from corotui.logs.kinds import LogKind
+from corotui.logs.model import LogEvent
 from corotui.past.index import EventIndex
 
 _VAGUE_TRIGGERS = (TriggerKind.UNKNOWN, TriggerKind.UNREACHABLE, TriggerKind.VOTES_LOST, TriggerKind.QDEVICE_LOST)
@@ -46,6 +46,11 @@ _CLOCK_SLACK = 2.0  # seconds
 _MAX_INCIDENTS = 3
 _MAX_LINKS = 2
 _MAX_NAMED_FILES = 3
+
+_KINDS = (
+    *(LogKind.OPERATION_RESULT, LogKind.OPERATION_FAILED, LogKind.AGENT_ERROR),
+    *(LogKind.RESOURCE_BANNED, LogKind.RESOURCE_REMOVED),
+)
 
 
 def incident_results(
@@ -160,3 +165,32 @@ def _with_advice(finding: Finding, incident: Incident) -> Finding:
         return finding
     advice = [Remedy("prevent a repetition", manual=prevention_text(item)) for item in incident.prevention[:1]]
     return replace(finding, remedies=(*advice, *finding.remedies))
+
+
+def recovered_resources(index: EventIndex) -> dict[str, str]:
+    """Return a sentence about each resource that was started or deleted after its last failure."""
+    starts: dict[str, LogEvent] = {}
+    removals: dict[str, LogEvent] = {}
+    for event in index.find(_KINDS):
+        name = event.resource
+        if event.kind is LogKind.RESOURCE_REMOVED:
+            removals[name] = event
+        elif event.kind is LogKind.OPERATION_RESULT and event.ok and event.action == "start":
+            starts[name] = event
+            removals.pop(name, None)
+        elif name in starts and _undoes_start(index, event, starts[name]):
+            del starts[name]
+        if event.action == "start" and index.is_new_failure(event):  # it has been created again
+            removals.pop(name, None)
+    sentences = {}
+    for name, start in starts.items():
+        sentences[name] = f"{name} was started on {start.target} at {format_datetime(start.at)}."
+    for name, removal in removals.items():
+        sentences[name] = f"{name} had been deleted by {format_datetime(removal.at)}."
+    return sentences
+
+
+def _undoes_start(index: EventIndex, event: LogEvent, start: LogEvent) -> bool:
+    if event.kind is LogKind.RESOURCE_BANNED:  # the scheduler repeats the bans of the other nodes
+        return event.target == start.target
+    return event.kind is LogKind.AGENT_ERROR or index.is_new_failure(event)
