@@ -1,4 +1,4 @@
-"""Renders the choice of how corosync is installed, its consequences, and the progress and result of the installation."""
+"""Renders the choice of how corosync is installed, its consequences, and the installation itself."""
 
 from collections.abc import Mapping, Sequence
 
