@@ -15,7 +15,7 @@ from corotui.diagnosis.doctor.collect.life_probes import QnetdQuery, probe_missi
 from corotui.engine.approve.refusal import Refusal
 from corotui.engine.guard import CHECK_FAILED
 from corotui.engine.predict.assumptions import Assumptions
-from corotui.monitor.data_at_stake import data_at_stake
+from corotui.monitor.data_at_stake import data_at_stake, data_without_state
 from corotui.monitor.liveness import LifeState, Liveness, Survivors, liveness_of
 from corotui.monitor.model import Ring, RingEvent
 from corotui.monitor.pacemaker_checks.codes import WRITES_BLOCKED
@@ -80,7 +80,7 @@ async def check_declaration(
         _check_lives(node_ids, remainder, shells, sources), query_stored(others, assumed.databases, assumed.all_names)
     )
     stored = read_copies(readings)
-    data = await _check_data(remainder, stored, sources)
+    data = await check_takeover(remainder.stack, stored, sources)
     staying = [name for node, name in assumed.all_names.items() if node not in node_ids]
     refusals = [_refuse_declaration(life) for life in lives if not life.may_be_declared_dead]
     return Declaration(tuple(refusals), (_declared_dead(lives), *_hanging_writes(stored, staying)), data)
@@ -107,12 +107,12 @@ async def _check_lives(
     return [liveness_of(name, node_id, probes[name], survivors) for name, node_id in node_ids.items()]
 
 
-async def _check_data(
-    remainder: Remainder, stored: Sequence[StoredData], sources: OtherSources
-) -> tuple[DataImpact, ...]:
-    stack = remainder.stack
-    if stack.status is None or stack.cib is None:
+async def check_takeover(stack: Stack, stored: Sequence[StoredData], sources: OtherSources) -> tuple[DataImpact, ...]:
+    """Return what the replicated services can lose if the present nodes continue without the missing ones."""
+    if stack.cib is None:
         return ()
+    if stack.status is None:
+        return tuple(data_without_state(stack.cib))
     history = await asyncio.to_thread(sources.read_history)
     return tuple(data_at_stake(stack.status, stack.cib, stored, history))
 

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from corotui.resets.model import Stack
 from tests.support.simulation.driver import KILLED, Driver, Start
 from tests.support.simulation.layouts import LAYOUTS
 
@@ -61,6 +62,12 @@ def test_removal_of_a_dead_primary_needs_the_flags_of_a_declaration(start: Start
     driver.accept("member remove node1 --dead")
     driver.settle()
     assert driver.cluster.hosts("db") == ["node2"]
+
+
+def test_dead_node_may_have_been_the_primary_if_the_state_is_unknown(start: Start, monkeypatch) -> None:
+    driver = lose_primary(start, is_off=True)
+    monkeypatch.setattr(Stack, "status", None)
+    assert "data-loss" in driver.refusal_codes("member", "remove", "node1", "--dead")
 
 
 def test_recovery_of_a_removal_declares_the_node_dead_again(start: Start) -> None:

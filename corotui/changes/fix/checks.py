@@ -1,18 +1,16 @@
 """Checks the fixes that depend on a node being off, or on the state of its data."""
 
-import asyncio
 from collections.abc import Iterator, Sequence
 
 from corotui.changes.config.plan.returning_data import refuse_fatal_start
 from corotui.classes import dataclass
 from corotui.cluster.finding import PacemakerChange, Remedy
 from corotui.engine.approve.refusal import Refusal
-from corotui.engine.declaration import Declaration, OtherSources, Remainder, check_declaration
+from corotui.engine.declaration import Declaration, OtherSources, Remainder, check_declaration, check_takeover
 from corotui.engine.guard import CHECK_FAILED
 from corotui.engine.predict.assumptions import Assumptions
 from corotui.engine.predict.resets import stack_of
 from corotui.engine.predict.situation import Situation
-from corotui.monitor.data_at_stake import data_at_stake
 from corotui.resets.consequences import StackRisk
 from corotui.ssh.fanout import Shells
 from corotui.stack.pacemaker.data_loss import DataEffect, DataImpact
@@ -76,10 +74,8 @@ async def check_remedies(
     if dead:
         declaration = await _check_dead([assumed.own_name(name) for name in dead], situation, shells, assumed, sources)
         return FixChecks((*refusals, *declaration.refusals), declaration.risks, (*data, *declaration.data))
-    may_promote = any(unread_primary(item, stored) for item in held)
-    if may_promote and stack.status is not None and stack.cib is not None:
-        history = await asyncio.to_thread(sources.read_history)
-        data += data_at_stake(stack.status, stack.cib, stored, history)
+    if any(unread_primary(item, stored) for item in held):
+        data += await check_takeover(stack, stored, sources)
     return FixChecks(tuple(refusals), data=tuple(data))
 
 
