@@ -70,6 +70,7 @@ OFFLINE_COMMANDS = {
         "stack.pacemaker.input_changes",
         "stack.pacemaker.values",
         "monitor.events.kinds",
+        "monitor.pacemaker_checks.codes",
         "past",
         "views.incidents",
         "monitor.stability",

@@ -76,6 +76,7 @@ def test_finding_json_contains_all_fields() -> None:
         "cause",
         "effects",
         "alike",
+        "preceded_by",
     }
     assert set(document) == set(Finding.__dataclass_fields__) - of_assessment | {"certain", "confirm"}
     effect = replace(finding, role=Role.EFFECT, cause=FindingKey("daemon-stopped", "c", "")).to_json()

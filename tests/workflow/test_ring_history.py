@@ -179,7 +179,7 @@ async def test_events_from_before_the_watch_are_shown_but_do_not_reach_the_hooks
 
 
 AT = 1_797_717_000.0
-LEFT = "node1 corosync[7]:   [QUORUM] Members[2]: 1 2"
+LEFT = "node1 corosync[7]:   [TOTEM ] A new membership (1.30) was formed. Members left: 3"
 
 
 async def test_diagnosis_of_past_incident_maps_node_ids_to_names(

@@ -233,9 +233,9 @@ async def test_cluster_whose_conf_is_unread_is_not_taken_for_a_new_one(nodes, un
 
 
 async def test_step_for_a_pause_selects_the_incident_of_its_time(nodes: Nodes) -> None:
-    now = (await context_with(nodes)).node("node3").now
-    (step,) = (await pause_of(nodes, 45)).remedies
-    assert f"--at '{format_datetime(now - 45)}'" in step.manual
+    pause = await pause_of(nodes, 45)
+    assert 45 <= time.time() - pause.at < 90
+    assert f"--at '{format_datetime(pause.at)}'" in pause.remedies[0].manual
 
 
 def event(severity: Severity, code: str, at: float | None, *, decides: bool = False) -> Finding:

@@ -17,6 +17,7 @@ from corotui.cluster.basis import SEEN
 from corotui.cluster.finding import Finding, PacemakerChange, Remedy, Severity, referring_to_doctor
 from corotui.cluster.gaps import FailureKind, ToolFailure
 from corotui.cluster.model import ServiceChecks
+from corotui.cluster.page import html_page
 from corotui.cluster.phrasing import format_datetime
 from corotui.diagnosis.doctor import report
 from corotui.diagnosis.doctor.advise.next_step import guide
@@ -254,7 +255,7 @@ async def test_commands_of_the_dead_node_fix_need_the_verbose_flag(scene: Scene,
 async def test_page_of_a_report_has_the_risks_of_each_fix(scene: Scene) -> None:
     lose_majority(scene)
     step = await scene.guidance()
-    assert STILL_RUNNING_RISK in html.unescape(report._remedy(step.alternative))
+    assert STILL_RUNNING_RISK in html.unescape(html_page("", report._remedy(step.alternative)))
 
 
 def with_device(scene: Scene, host: str, settings: str = "") -> None:

@@ -373,7 +373,7 @@ def logged(second: int, text: str) -> str:
 
 def event_text(logs: Mapping[str, list[str]], kind: EventKind) -> str:
     """Return the text of the only event of this kind that the logs show."""
-    [event] = [event for event in past_events._replayed(logs, NAMES) if event.kind is kind]
+    [event] = [event for event in past_events._logged_events(logs, NAMES) if event.kind is kind]
     return event.text
 
 
@@ -400,8 +400,9 @@ def test_node_loss_is_reconstructed_from_logs() -> None:
 
 def test_clean_stop_is_reported_with_shutdown_message() -> None:
     stop = logged(2, "[CFG   ] Node 3 was shut down by sysadmin")
-    left = logged(3, "[QUORUM] Members[2]: 1 2")
-    found = diagnose_past(AT, (), {"node1": [stop, left], "node2": [left], "node3": [stop]}, NAMES)
+    left = logged(3, "[TOTEM ] A new membership (1.30) was formed. Members left: 3")
+    members = logged(3, "[QUORUM] Members[2]: 1 2")
+    found = diagnose_past(AT, (), {"node1": [stop, left, members], "node2": [left, members], "node3": [stop]}, NAMES)
     assert [(finding.code, finding.node, finding.severity) for finding in found] == [
         ("ring-changed", "node3", Severity.INFO),
         ("shut-down-by-sysadmin", "node3", Severity.INFO),
