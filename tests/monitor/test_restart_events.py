@@ -170,3 +170,13 @@ def test_quick_restart_after_a_kill_is_a_warning() -> None:
     views.append(cluster.view("node3", cluster.names, 18, 2))
     (event,) = watch(cluster, cluster.healthy(), [(10.0, view) for view in views])
     assert (event.kind, event.severity) == (EventKind.MEMBERSHIP_REFORMED, Severity.WARNING)
+
+
+def test_daemon_that_stops_during_a_query_without_counters_has_not_split_off() -> None:
+    cluster = Cluster.of(3)
+    first = {name: replace(view, token_losses=None, rings_formed=None) for name, view in cluster.healthy().items()}
+    # The map was still read, but the tool that reports the ring ID no longer got an answer.
+    arrived = [(10.0, replace(first["node3"], ring_id="", quorate=False))]
+    for name in ("node1", "node2"):
+        arrived.append((10.1, replace(first[name], ring_id="1.d", members=("node1", "node2"), total_votes=2)))
+    assert outlines(watch(cluster, first, arrived)) == ["node-left node3"]

@@ -276,7 +276,7 @@ class MemberTracker:
         has_counters = any(name in self._token_losses for name in ring.members)
         separated = set()
         for view in usable:
-            has_moved = view.ring_id != old.ring_id
+            has_moved = view.ring_id not in (old.ring_id, "")  # a daemon that is stopping reports no ring ID
             links = [link for link in view.links if link.peer in old.members]
             is_isolated = bool(links) and not any(link.connected for link in links)
             if token_lost or not has_counters or self._token_was_lost([view.name], usable):
