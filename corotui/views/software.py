@@ -128,7 +128,13 @@ def _render_failure(failure: InstallFailure, state: WorkflowState, context: Rend
     where = f"{error.node}: " if error.node else ""
     rows = context.text(where + error.what, first=mark("failed"))
     advice = error.next_step
-    if failure.is_download:  # the error's own advice is about flags
+    unreachable = next((status for status in state.nodes if status.connection.is_down and status.error), None)
+    if unreachable is not None:  # the last attempt to connect may have found another reason
+        if (unreachable.name, unreachable.error) != (error.node, error.what):
+            rows += context.text(f"{unreachable.name}: {unreachable.error}", first=mark("failed"))
+        keys = "Press Enter to connect again. The Nodes page shows what to do for each node."
+        advice = ""
+    elif failure.is_download:  # the error's own advice is about flags
         keys = "Press Enter to give a mirror, a URL or a local archive, or to correct the checksum."
         advice = ""
     else:

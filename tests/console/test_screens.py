@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from corotui.cluster.basis import SEEN
-from corotui.cluster.events import CommandOutput, ProgressState
+from corotui.cluster.events import CommandOutput, Connection, ProgressState
 from corotui.cluster.finding import NODE_UNREACHABLE, Finding, PacemakerChange, Remedy, Risk, Severity
 from corotui.cluster.model import Install
 from corotui.console.dialogs.confirm import ConfirmDialog
@@ -214,6 +214,16 @@ async def test_doctor_does_not_report_a_finding_as_fixed_if_its_node_is_unreacha
         await ui.press("d", "enter", "y")
         assert "node3 cannot be reached." in ui.words
         assert "Fixed:" not in ui.text
+
+
+async def test_failed_installation_shows_why_its_node_is_unreachable_now() -> None:
+    failed = console_states.building("not connected")
+    lost = replace(failed.nodes[0], connection=Connection.FAILED, error="the host key has changed")
+    async with console(failed) as ui:
+        ui.workflow.update(nodes=(lost, *failed.nodes[1:]))
+        await ui.settle()
+        assert "node1: the host key has changed" in ui.words
+        assert "Press Enter to connect again" in ui.words
 
 
 async def test_unfinished_steps_of_an_ended_operation_are_shown_as_aborted() -> None:

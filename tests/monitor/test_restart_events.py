@@ -177,6 +177,6 @@ def test_daemon_that_stops_during_a_query_without_counters_has_not_split_off() -
     first = {name: replace(view, token_losses=None, rings_formed=None) for name, view in cluster.healthy().items()}
     # The map was still read, but the tool that reports the ring ID no longer got an answer.
     arrived = [(10.0, replace(first["node3"], ring_id="", quorate=False))]
-    for name in ("node1", "node2"):
-        arrived.append((10.1, replace(first[name], ring_id="1.d", members=("node1", "node2"), total_votes=2)))
+    rest = cluster.without("node3")
+    arrived += [(10.1, replace(first[name], ring_id="1.d", members=rest, total_votes=2)) for name in rest]
     assert outlines(watch(cluster, first, arrived)) == ["node-left node3"]

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from corotui.cluster.events import CommandOutput, ProgressState, StepChanged
-from corotui.errors import WorkError
+from corotui.errors import NOTHING_CHANGED, NodeUnreachableError, WorkError
 from corotui.workflow.setup.next_action import NextActionKind, main_action
 from corotui.workflow.state import ProgressKind
 from tests.support.open_workflow import opened
@@ -31,6 +31,20 @@ async def test_second_console_shows_the_running_installation_until_it_ends(workf
     assert (other.state.progress, other.state.install_failure) == (None, None)
     assert [line.node for line in lines if isinstance(line, CommandOutput)] == ["node1"]
     assert "hunter2x" not in (directory.state_dir / "installation.json").read_text()
+
+
+@pytest.mark.parametrize(("state", "may_have_changed"), [(ProgressState.FAILED, True), (ProgressState.SKIPPED, False)])
+async def test_connection_that_is_lost_among_the_build_tools_may_leave_some(workflow, state, may_have_changed):
+    error = NodeUnreachableError("not connected", node="node1", stage="connect")
+
+    def install():
+        with workflow.builds.failure_recorded(), workflow.progress(ProgressKind.INSTALL, "Installing", ["tools"]):
+            workflow.report(StepChanged(step="tools", state=state, node="node1"))
+            raise error
+
+    with pytest.raises(NodeUnreachableError):
+        install()
+    assert (error.changed != NOTHING_CHANGED) == may_have_changed
 
 
 async def fail(workflow):

@@ -121,7 +121,7 @@ class SourceForm(Form):
         if self._own is not None and not draft:
             values |= {"archive": self._own.urls[0], "checksum": self._own.sha256}
         hints = {
-            "archive": f"URL or local path, such as ~/corosync-{version}.tar.gz",
+            "archive": "URL or local path",
             "checksum": "SHA-256 of the archive",
             "mirror": "URL or local directory that has all archives",
         }

@@ -218,13 +218,16 @@ class SoftwarePane(WizardPage):
         if install.method is not InstallMethod.SOURCE:
             no_node = "This key applies only to the source method. Choose that method first."
         toggle_pacemaker = partial(self._use_pacemaker, is_wanted=not install.pacemaker)
+        no_pacemaker = ""
+        if not install.pacemaker and not works_with_pacemaker(state):
+            no_pacemaker = "Pacemaker needs corosync 2 or later."
         keys = [
             self.fix_key(shown_findings(state)),
             KeyBinding("space", "next choice", partial(self._use_method, following), "use the next method", reason),
             KeyBinding("c", "release…", self._open_releases, "choose a release to build from source", reason),
             KeyBinding("e", "archive…", self._open_form, "enter an archive, its checksum or a mirror", reason),
             KeyBinding("B", "build here", self._build_on_selected, disabled_reason=reason or no_node),
-            KeyBinding("P", "Pacemaker", toggle_pacemaker, disabled_reason=reason),
+            KeyBinding("P", "Pacemaker", toggle_pacemaker, disabled_reason=reason or no_pacemaker),
             self.commands_key(shown_findings(state)),
             self.discover_key(),
             self.ignore_key(),

@@ -10,7 +10,7 @@ from corotui.cluster.events import ProgressState
 from corotui.cluster.model import InstallMethod
 from corotui.cluster.phrasing import format_count, format_list
 from corotui.directory.directory import Directory
-from corotui.errors import NOTHING_CHANGED, CorotuiError, RefusedError, WorkError
+from corotui.errors import NOTHING_CHANGED, CorotuiError, NodeUnreachableError, RefusedError, WorkError
 from corotui.loading import load_remaining_code
 from corotui.setup.source.archives import UnverifiedArchive, fetch_unverified
 from corotui.setup.source.build_plan import BuildPlan, BuildResult
@@ -163,8 +163,12 @@ class Builds(Operations):
             downloads = progress.cells.get(ARCHIVES, {}) if progress else {}
             is_download = any(cell.state is ProgressState.FAILED for cell in downloads.values())
             tools = progress.cells.get(TOOLS, {}) if progress else {}
-            if error.changed == NOTHING_CHANGED and any(cell.state is ProgressState.DONE for cell in tools.values()):
+            states = {cell.state for cell in tools.values()}
+            was_cut_off = ProgressState.FAILED in states and isinstance(error, NodeUnreachableError)
+            if error.changed == NOTHING_CHANGED and ProgressState.DONE in states:
                 error.changed = f"The build tools stay installed. {_BUILT_IS_KEPT}"
+            elif error.changed == NOTHING_CHANGED and was_cut_off:
+                error.changed = "Some build tools may have been installed."  # the error knows only its own command
             failure = InstallFailure(error, self.state.cluster.install, time.time(), progress, is_download)
             self.store.update(install_failure=failure)
             raise

@@ -75,7 +75,7 @@ class PracticeFactory(Protocol):
 def clear_after_killed_runs() -> None:
     """Remove clusters whose name contains the process ID of a test run that has exited, such as "t4711-all"."""
     for record in readable_records():
-        pid, _, _ = record.name.removeprefix("t").partition("-")
-        if record.name.startswith("t") and pid.isdigit() and not Path("/proc", pid).exists():
+        pid, _, purpose = record.name.removeprefix("t").partition("-")
+        if record.name.startswith("t") and pid.isdigit() and purpose and not Path("/proc", pid).exists():
             with suppress(LockedError):  # another test run is already removing it
                 practice_clusters.down(record.name)
