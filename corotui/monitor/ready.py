@@ -32,7 +32,7 @@ class Need(StrEnum):
             Need.NOTHING: "ready for corosync 3.2",
             Need.ENCRYPTION: "needs encryption for corosync 3.2 (no downtime)",
             Need.KNET: "needs knet for corosync 3.2 (brief loss of quorum)",
-            Need.COROSYNC_3: "needs corosync 3 before 3.2 (all nodes stop)",
+            Need.COROSYNC_3: "needs corosync 3 for an upgrade to 3.2 (all nodes stop)",
         }[self]
 
 

@@ -53,12 +53,12 @@ def _figures(document: Document, release: Version) -> dict[str, str]:
     return {
         "real token": f"{effects.token_ms:.0f} ms",
         "dead node": f"{effects.dead_node_ms / 1000:.1f} s",
-        "may fail": format_count(effects.may_fail, "node"),
-        "quorum": f"{effects.quorum} of {effects.votes}" if has_votes else "not used",
+        "may fail": format_count(effects.may_fail, "node") if has_votes else "",
+        "quorum": f"{effects.quorum} of {effects.votes}" if has_votes else "none; can split",
         "transport": effects.transport,
         "encrypted": "yes" if effects.encrypted else "no",
         "link down": "" if slowest is None else f"{slowest / 1000:.1f} s",
-        "membership": f"~{max(1, round(effects.ring_forms_ms / 1000))} s",
+        "ring forms": f"~{max(1, round(effects.ring_forms_ms / 1000))} s",
     }
 
 

@@ -95,7 +95,7 @@ async def test_new_cluster_shows_all_figures_and_no_running_column() -> None:
     async with editing() as ui:
         assert panel(ui, "Effect") == (
             "Effect real token 3650 ms dead node 8.0 s may fail 1 node quorum 2 of 3 transport knet encrypted yes "
-            "link down 2.7 s membership ~2 s"
+            "link down 2.7 s ring forms ~2 s"
         )
 
 
@@ -124,12 +124,12 @@ async def test_file_on_one_line_never_shows_default_values() -> None:
 
 async def test_squeezed_panels_can_be_read_in_full() -> None:
     async with editing(TWO_PROBLEMS) as ui:
-        assert "membership" not in ui.text
+        assert "ring forms" not in ui.text
         await click(ui, "dead node")
         assert "encrypted yes" in panel(ui, "Effect")
     async with editing(TWO_PROBLEMS, (60, 40)) as ui:
         await ui.press("f8", "f1")
-        for text in ("The unique ID", "Rejected at start.", "corosync ignores this option.", "membership"):
+        for text in ("The unique ID", "Rejected at start.", "corosync ignores this option.", "ring forms"):
             assert text in ui.words
 
 

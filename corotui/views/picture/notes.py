@@ -38,7 +38,7 @@ def render_votes(shape: RingShape, width: int) -> list[StyledLine]:
 def _why_no_votes(shape: RingShape) -> str:
     if shape.partitions[0].standing is not SideStanding.OUTSIDE:
         return "Not counted."
-    return "None, because corosync is stopped." if shape.is_quorum_known else "Unknown."
+    return "None until corosync runs." if shape.is_quorum_known else "Unknown."
 
 
 def _meter(votes: VoteMeter, shape: RingShape) -> StyledLine:
