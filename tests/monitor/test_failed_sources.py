@@ -100,7 +100,7 @@ async def test_log_is_followed_again_after_journalctl_exits_or_a_login_is_refuse
     (tmp_path / "journalctl").write_text(f"#!/bin/sh\ncase $* in *--version) exit ;; esac\ncat {journal}\n")
     (tmp_path / "journalctl").chmod(0o755)
     functions = f'PATH={tmp_path}:$PATH\ncorosync_journal() {{ "$@"; }}\n'
-    monkeypatch.setattr(journal_stream, "with_functions", lambda text: functions + text)
+    monkeypatch.setattr(journal_stream, "_SCRIPT", functions + journal_stream._SCRIPT)
     monkeypatch.setattr(journal_stream, "_RETRY_DELAY", 0.05)
     async with asyncio.timeout(30), aclosing(journal_stream.follow_logs(Logins(refusals), lambda: ["node1"])) as lines:
         assert (await anext(lines)).text == "first"

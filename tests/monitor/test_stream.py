@@ -375,9 +375,8 @@ async def test_follow_logs_yields_new_lines_and_cleans_up(tmp_path: Path, monkey
         f"#!/bin/sh\ncase $* in *--version) exit ;; esac\nexec tail -n +1 -f {journal}\n"
     )
     (tmp_path / "journalctl").chmod(0o755)
-    monkeypatch.setattr(
-        journal_stream, "with_functions", lambda text: f'PATH={tmp_path}:$PATH\ncorosync_journal() {{ "$@"; }}\n{text}'
-    )
+    functions = f'PATH={tmp_path}:$PATH\ncorosync_journal() {{ "$@"; }}\n'
+    monkeypatch.setattr(journal_stream, "_SCRIPT", functions + journal_stream._SCRIPT)
     names = ["node1"]
     async with asyncio.timeout(30), aclosing(journal_stream.follow_logs(ThisMachine(), lambda: names)) as lines:
         first = await anext(lines)
