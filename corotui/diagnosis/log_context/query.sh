@@ -98,7 +98,8 @@ before_journal() {
     case $begins in "" | *[!0-9]*) return ;; esac
     [ "$begins" -gt "$since" ] || return 0
     read -r host <"$PROC/sys/kernel/hostname"
-    lines=$(
+    lines=
+    [ ! -e /var/log/messages ] && [ ! -e /var/log/syslog ] || lines=$(
         for path in $(accepting 1 limit 2 find /var/log -maxdepth 1 -type f -newermt "@$since" \
             \( -name 'messages*' -o -name 'syslog*' \) | text_logs | grep -E '^[A-Za-z0-9_./-]+$'); do
             file_lines "$since" "$path" 0
@@ -195,9 +196,14 @@ files() {
     number=0
     found=$(log_files)
     # An archive keeps the time of its last line.
-    for path in $(printf '%s\n' "$found" | grep -E '\.(gz|xz|zst|bz2)$' | grep -v access | head -n "$most_files"); do
+    for path in $found; do
+        case $path in *access*) continue ;; *.gz | *.xz | *.zst | *.bz2) ;; *) continue ;; esac
+        number=$((number + 1))
+        [ "$number" -le "$most_files" ] || break
         [ -z "$(accepting 1 limit 2 find "$path" -newermt "@$since")" ] || echo "$since.0 corotui-archive $path"
     done
+    [ -n "$found" ] || return 0
+    number=0
     for path in $(printf '%s\n' "$found" | text_logs); do
         number=$((number + 1))
         if [ "$number" -gt "$most_files" ]; then
