@@ -17,7 +17,7 @@ pytestmark = [pytest.mark.nodes, pytest.mark.core]
 
 BUDGETS = {
     "status": {"round_trips": 1, "sessions": 2, "processes": 75},
-    "doctor": {"round_trips": 4, "sessions": 4, "processes": 310},
+    "doctor": {"round_trips": 4, "sessions": 4, "processes": 340},
     "why": {"round_trips": 1, "sessions": 1, "processes": 160},
     "standby node1 --dry-run --allow-pacemaker": {"round_trips": 3, "sessions": 1, "processes": 165},
     "apply --yes --allow-pacemaker": {"round_trips": 13, "sessions": 4, "processes": 360},

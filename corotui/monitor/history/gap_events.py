@@ -38,8 +38,19 @@ def gap_events(past: RingPast, before: Ring, gap: Period) -> tuple[RingEvent, ..
 
     The token losses are not among them, because the history has those as disturbances.
     """
+    past = _with_known_names(past, before)
     events = [*_membership_events(past, before, gap), *_link_events(past, before, gap)]
     return tuple(replace(event, source=EventSource.JOURNAL) for event in sorted(events, key=attrgetter("at")))
+
+
+def _with_known_names(past: RingPast, before: Ring) -> RingPast:
+    """Without a corosync.conf, the past has only the ID of a node that is stopped now. The last state has its name."""
+    names = {str(view.node_id): view.name for view in before.nodes if view.node_id is not None}
+    disturbances = []
+    for item in past.disturbances:
+        nodes = tuple(node if node in past.observed else names.get(node, node) for node in item.nodes)
+        disturbances.append(replace(item, nodes=nodes))
+    return replace(past, disturbances=tuple(disturbances))
 
 
 def not_in_logs(inferred: Sequence[RingEvent], logged: Sequence[RingEvent]) -> list[RingEvent]:
