@@ -43,7 +43,7 @@ def logged_at(line: str) -> float:
 
 
 def _entry(line: str) -> ParsedLine | None:
-    # journalctl indents the further lines of a message. Whoever logs one can make them look like any entry.
+    # journalctl indents the further lines of a message. A program could make such a line look like an entry.
     if not line[:1].isalnum():
         return None
     return parse_line(line)

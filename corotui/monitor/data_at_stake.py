@@ -10,7 +10,6 @@ from corotui.stack.pacemaker.agents import holds_data
 from corotui.stack.pacemaker.cib import Cib
 from corotui.stack.pacemaker.data_loss import DataEffect, DataImpact
 from corotui.stack.pacemaker.status import Pacemaker
-from corotui.stack.pacemaker.values import is_true
 from corotui.stack.replication.stored import StoredData
 from corotui.stack.replication.succession import Sightings, takeover_impact
 
@@ -36,8 +35,7 @@ def data_at_stake(
 def data_without_state(cib: Cib) -> Iterator[DataImpact]:
     """Yield each replicated service as at stake, because nothing shows that its primary has survived."""
     for name, agent in cib.agents.items():
-        promotable = cib.config(name).meta.get("promotable")
-        if promotable is not None and is_true(promotable.value) and holds_data(agent, is_promotable=True):
+        if cib.promotable_clone(name) is not None and holds_data(agent, is_promotable=True):
             reason = "Pacemaker's state is unknown, so a missing node may have been the primary"
             yield DataImpact(name, DataEffect.UNKNOWN, reason, "Run `corotui doctor` to see why.")
 

@@ -149,7 +149,12 @@ class _Members:
 
 def _membership_events(past: RingPast, before: Ring, gap: Period) -> Iterator[RingEvent]:
     steps: list[tuple[float, MemberChange | None]] = [(change.at, change) for change in member_changes(past)]
-    steps += [(at, None) for at in _quorum_times(past) if all(abs(at - other) > SAME_TIME for other, _ in steps)]
+    change_times = [at for at, _ in steps]
+    for at in _quorum_times(past):
+        # The event of a membership change already says how the quorum has changed with it.
+        has_own_event = all(abs(at - other) > SAME_TIME for other in change_times)
+        if has_own_event:
+            steps.append((at, None))
     steps = sorted((step for step in steps if gap.since < step[0] < gap.until), key=lambda step: step[0])
     members = _Members(past, before, gap)
     for position, (at, change) in enumerate(steps, 1):

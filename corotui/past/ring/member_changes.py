@@ -1,8 +1,8 @@
 """Lists who left and joined the cluster, from the intervals and disturbances of the ring. Pure.
 
-A node that is alone sees all others leave and join, so one node's view never decides. The absences have what most
-nodes have logged. The memberships add what no majority has seen: a split into equal halves, and the join of a node
-whose departure is not in the logs. A start or a stop is listed by itself only if no other node has noticed it.
+An isolated node logs that all others have left, so the log of one node is not enough. Most changes come from the
+absences, on which most nodes agree. The memberships add the changes that no majority has logged, such as a split into
+equal halves. A start or a stop of corosync is a separate change only if no other node has noticed it.
 """
 
 from collections import defaultdict, deque

@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping
 
 from corotui.classes import dataclass
 from corotui.stack.pacemaker.resource_config import ActionOrder, AgentAction, Dependency, Location, ResourceConfig
-from corotui.stack.pacemaker.values import PROMOTION_SCORE, parse_score, parse_seconds, resource_id
+from corotui.stack.pacemaker.values import PROMOTION_SCORE, is_true, parse_score, parse_seconds, resource_id
 
 REMOTE_AGENT = "ocf:pacemaker:remote"
 """The agent of the connection to a remote node, a guest node or a bundle's container."""
@@ -191,6 +191,13 @@ class Cib:
             if device.name in devices and device.options.get("pcmk_reboot_action") == "off":
                 return True
         return self.fencing_action == "off"
+
+    def promotable_clone(self, name: str) -> str | None:
+        """Return the ID of the clone that makes a resource promotable, or None if it is not promotable."""
+        setting = self.config(name).meta.get("promotable")
+        if setting is None or not is_true(setting.value):
+            return None
+        return setting.owner
 
     def config(self, resource: str) -> ResourceConfig:
         """Return a resource's configuration. A resource that Pacemaker creates itself has the defaults."""

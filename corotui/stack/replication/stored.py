@@ -146,10 +146,10 @@ def databases_of(cib: Cib) -> tuple[Database, ...]:
     """Return the replicated PostgreSQL resources. Pure."""
     found = []
     for name, agent in cib.agents.items():
-        promotable = cib.config(name).meta.get("promotable")
+        clone = cib.promotable_clone(name)
         is_postgresql = traits_of(agent).software in (Software.PAF, Software.PGSQL)
-        if is_postgresql and promotable is not None and is_true(promotable.value):
-            found.append(_database(cib, name, promotable.owner))
+        if is_postgresql and clone is not None:
+            found.append(_database(cib, name, clone))
     return tuple(found[:_MAX_DATABASES])
 
 

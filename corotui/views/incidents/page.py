@@ -70,7 +70,7 @@ def _blocks(
         anchor = anchors[id(incident)]
         yield ReportHeading(text.headline(incident), anchor=anchor)
         yield ReportParagraph(period_text(incident), Tone.CONTEXT)
-        figure = "\n".join(incident_html(incident, report.node_names, anchor))
+        figure = "\n".join(_incident_html(incident, report.node_names, anchor))
         yield ReportFigure(figure, list(_with_numbered_lines(incident, report)))
     if new_lines:
         yield ReportHeading(NEW_LINES)
@@ -84,7 +84,7 @@ def _blocks(
     if sentences := link_sentences(report):
         yield ReportHeading(LINK_FAILURES)
         plain = ReportList([sentence.text for sentence in sentences])
-        yield ReportFigure("\n".join(map(sentence_html, sentences)), [plain])
+        yield ReportFigure("\n".join(map(_sentence_html, sentences)), [plain])
     yield ReportHeading("Logs read")
     yield ReportList(list(coverage_text(report)))
 
@@ -132,11 +132,11 @@ def _with_references(sentence: text.Sentence, numbers: Mapping[int, int]) -> str
     return f"{sentence.text} (No. {', '.join(map(str, cited))})" if cited else sentence.text
 
 
-def incident_html(incident: Incident, names: Mapping[int, str], anchor: str) -> Iterator[str]:
+def _incident_html(incident: Incident, names: Mapping[int, str], anchor: str) -> Iterator[str]:
     """Yield the summary, the drawing and the timeline. The anchors of the entries begin with `anchor`."""
     yield "<dl>"
     for label, sentences in text.summary(incident):
-        yield html_element("dt", label) + "".join(f"<dd>{sentence_html(sentence)}</dd>" for sentence in sentences)
+        yield html_element("dt", label) + "".join(f"<dd>{_sentence_html(sentence)}</dd>" for sentence in sentences)
     yield "</dl>"
     yield f'<div class="wide">{draw_timeline(incident, names, anchor)}</div>'
     yield html_element("p", _LEGEND, "context")
@@ -160,7 +160,7 @@ def _event(entry: TimelineEntry, names: Mapping[int, str]) -> str:
     )
 
 
-def sentence_html(sentence: text.Sentence) -> str:
+def _sentence_html(sentence: text.Sentence) -> str:
     if not sentence.source.evidence:
         return html_text(sentence.text)
     notes = "".join(html_element("pre", note, "context") for note in silence_notes(sentence.source))
